@@ -15,7 +15,7 @@ using plugins::StatusCode;
 using plugins::WriteBatch;
 
 constexpr size_t kSweptMin = 256;
-constexpr size_t kSweptForSpace = 4096;
+constexpr size_t kSweptAtOnceMax = 8192;
 constexpr size_t kSweptBytesMax = size_t{1} << 20;
 
 bool is_head_of(std::string_view key, std::string_view value) {
@@ -99,13 +99,17 @@ Status SplitRecords::settle(const std::string& record_key) {
 }
 
 Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durability) {
-  Status status = write(batch, durability);
+  size_t written = 0;
+  Status status = write(batch, durability, &written);
   while (status.code == StatusCode::kNoSpace && has_garbage_.load(std::memory_order_relaxed) &&
-         sweep(kSweptForSpace)) {
-    status = write(batch, durability);
+         sweep(kSweptAtOnceMax) > 0) {
+    status = write(batch, durability, &written);
   }
-  if (status.ok() && has_garbage_.load(std::memory_order_relaxed)) {
-    sweep(batch.size());
+  // More goes than came, or what is written and deleted again and again would pile up.
+  size_t owed = status.ok() ? 2 * written : 0;
+  while (owed > 0 && has_garbage_.load(std::memory_order_relaxed)) {
+    const size_t swept = sweep(std::clamp(owed, kSweptMin, kSweptAtOnceMax));
+    owed = swept == 0 ? 0 : owed - std::min(owed, swept);
   }
   return status;
 }
@@ -121,7 +125,9 @@ Status SplitRecords::put(std::string_view key, std::string_view value,
   return apply(batch, durability);
 }
 
-Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durability) {
+Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durability,
+                           size_t* written) {
+  *written = batch.size();
   bool is_plain = true;
   {
     std::unique_lock lock(mutex_, std::defer_lock);
@@ -134,11 +140,12 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
     }
   }
   return is_plain || !batch.well_formed() ? engine_->apply(batch, durability)
-                                          : rewrite(batch, durability);
+                                          : rewrite(batch, durability, written);
 }
 
 /// Logged at least: a head and its elements are to be lost together, if at all.
-Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability) {
+Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability,
+                             size_t* written) {
   Rewriting rewriting(*this);
   std::vector<std::string> keys;
   {
@@ -155,6 +162,7 @@ Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durabi
       being_written_[key] = writes_;
     }
   }
+  *written = rewriting.size();
   Status status;
   for (const WriteBatch& ahead : rewriting.ahead()) {
     status = status.ok() ? engine_->apply(ahead, plugins::Durability::kAsync) : std::move(status);
@@ -175,17 +183,16 @@ Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durabi
   return status;
 }
 
-bool SplitRecords::sweep(size_t written) {
+size_t SplitRecords::sweep(size_t count_max) {
   StoredKeyRange range;
   {
     const std::lock_guard lock(mutex_);
     if (garbage_.empty() || is_sweeping_ || is_being_read(garbage_.front().record_key)) {
-      return false;
+      return 0;
     }
     is_sweeping_ = true;
     range = garbage_.front().range;
   }
-  const size_t count_max = std::max(kSweptMin, 2 * written);
   size_t bytes = 0;
   bool is_last = true;
   WriteBatch removals;
@@ -206,7 +213,7 @@ bool SplitRecords::sweep(size_t written) {
   const std::lock_guard lock(mutex_);
   is_sweeping_ = false;
   if (!status.ok()) {
-    return false;  // the next write tries again
+    return 0;  // the next write tries again
   }
   if (is_last) {
     garbage_.pop_front();
@@ -214,7 +221,7 @@ bool SplitRecords::sweep(size_t written) {
     garbage_.front().range = std::move(range);
   }
   count();
-  return !removals.empty();
+  return removals.size();
 }
 
 Status SplitRecords::get(std::string_view key, std::string* value) {

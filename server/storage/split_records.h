@@ -76,13 +76,16 @@ class SplitRecords final : public plugins::Engine {
   explicit SplitRecords(std::unique_ptr<plugins::Engine> engine) : engine_(std::move(engine)) {}
 
   plugins::Status find_splits();
-  plugins::Status write(const plugins::WriteBatch& batch, plugins::Durability durability);
-  plugins::Status rewrite(const plugins::WriteBatch& batch, plugins::Durability durability);
+  /// `written`: how many records of the engine the batch came to.
+  plugins::Status write(const plugins::WriteBatch& batch, plugins::Durability durability,
+                        size_t* written);
+  plugins::Status rewrite(const plugins::WriteBatch& batch, plugins::Durability durability,
+                          size_t* written);
   plugins::Status assemble(std::string_view key, std::string* value);
   plugins::Status assemble_with(Reader& reader, std::string_view key, std::string* value);
-  /// Removes some of what is gone: about as many as that, or twice as many as were written. False
-  /// where there was nothing to remove, or it failed.
-  bool sweep(size_t written);
+  /// Removes some elements of one life that is over, and tells how many. 0 where nothing can be
+  /// removed now.
+  size_t sweep(size_t count_max);
 
   // Under the lock.
   bool is_known(std::string_view record_key) const {

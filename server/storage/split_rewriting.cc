@@ -13,8 +13,8 @@ using plugins::StatusCode;
 using plugins::WriteBatch;
 
 constexpr size_t kAheadBytes = size_t{1} << 20;  // of elements that are written before their head
-/// Up to so many elements a whole record is compared with what is there.
-constexpr size_t kComparedMax = 32'768;
+/// A whole record that differs from what is there in more elements begins a new life.
+constexpr size_t kDifferingMax = 32'768;
 /// LMDB looks at all keys together that begin with the same 510 bytes.
 constexpr size_t kKeyBytesMax = 400;
 
@@ -63,6 +63,14 @@ std::vector<std::string> SplitRecords::Rewriting::keys() const {
     keys.push_back(key);
   }
   return keys;
+}
+
+size_t SplitRecords::Rewriting::size() const {
+  size_t size = out_.size();
+  for (const WriteBatch& batch : ahead_) {
+    size += batch.size();
+  }
+  return size;
 }
 
 void SplitRecords::Rewriting::finish() {
@@ -144,9 +152,20 @@ void SplitRecords::Rewriting::remove_element(const std::string& key, const Dot& 
 
 Status SplitRecords::Rewriting::put_many(const std::string& key, const State& state) {
   const std::optional<Split> before = find(key);
-  if (before && !staged_.contains(key) && before->count <= kComparedMax &&
-      state.siblings.size() <= kComparedMax) {
-    return put_difference(key, *before, state);
+  if (before && !staged_.contains(key) && before->count <= state.siblings.size() + kDifferingMax) {
+    std::vector<Dot> there;
+    if (Status status = find_elements(key, before->life, &there); !status.ok()) {
+      return status;
+    }
+    const auto shared =
+        static_cast<size_t>(std::count_if(there.begin(), there.end(), [&state](const Dot& dot) {
+          return state.find(dot) != nullptr;
+        }));
+    const bool is_sound = there.size() == before->count;
+    if (is_sound && there.size() + state.siblings.size() - 2 * shared <= kDifferingMax) {
+      put_difference(key, *before, there, state);
+      return Status();
+    }
   }
   end_life(key);
   Split split;
@@ -162,21 +181,21 @@ Status SplitRecords::Rewriting::put_many(const std::string& key, const State& st
   return Status();
 }
 
-Status SplitRecords::Rewriting::put_difference(const std::string& key, Split split,
-                                               const State& state) {
-  std::vector<Dot> there;
-  const StoredKeyRange range = elements_range(key, split.life);
-  Status status = records_.engine_->scan(
+Status SplitRecords::Rewriting::find_elements(const std::string& key, uint32_t life,
+                                              std::vector<Dot>* dots) {
+  const StoredKeyRange range = elements_range(key, life);
+  return records_.engine_->scan(
       range.begin, range.end, [&](std::string_view stored, std::string_view) {
-        uint32_t life = 0;
-        if (!decode_element_key(stored, &bytes_, &life, &there.emplace_back())) {
-          there.pop_back();
+        uint32_t its_life = 0;
+        if (!decode_element_key(stored, &bytes_, &its_life, &dots->emplace_back())) {
+          dots->pop_back();
         }
         return true;
       });
-  if (!status.ok()) {
-    return status;
-  }
+}
+
+void SplitRecords::Rewriting::put_difference(const std::string& key, Split split,
+                                             const std::vector<Dot>& there, const State& state) {
   ++split.change;
   const bool is_read = records_.is_being_read(key);
   auto old = there.begin();
@@ -194,7 +213,6 @@ Status SplitRecords::Rewriting::put_difference(const std::string& key, Split spl
     remove_element(key, *old, is_read, &split);
   }
   put_head(key, split, state);
-  return Status();
 }
 
 Status SplitRecords::Rewriting::change(const std::string& key, std::string_view bytes) {
@@ -219,11 +237,25 @@ Status SplitRecords::Rewriting::change(const std::string& key, std::string_view 
   return Status();
 }
 
+Status SplitRecords::Rewriting::get_whole(const std::string& key, std::string* record) const {
+  std::optional<WriteBatch::Operation> last;
+  for (const WriteBatch::Operation operation : out_) {
+    if (operation.key == key) {
+      last = operation;
+    }
+  }
+  if (!last) {
+    return records_.engine_->get(key, record);
+  }
+  record->assign(last->value);
+  return last->kind == WriteBatch::Kind::kPut ? Status() : Status(StatusCode::kNotFound);
+}
+
 Status SplitRecords::Rewriting::change_whole(const std::string& key,
                                              const std::vector<Dot>& removed, const State& change) {
   std::string record;
   State state;
-  const Status found = records_.engine_->get(key, &record);
+  const Status found = get_whole(key, &record);
   if (!found.ok() || !decode_record(key_with_hash(key), record, &state)) {
     return found.ok() || found.not_found()
                ? Status(StatusCode::kInvalidArgument, "a change of a record that is not there")

@@ -26,6 +26,8 @@ class SplitRecords::Rewriting {
   const std::deque<plugins::WriteBatch>& ahead() const { return ahead_; }
   const plugins::WriteBatch& rest() const { return out_; }
   std::vector<std::string> keys() const;
+  /// How many records the engine is to write or remove.
+  size_t size() const;
   /// The engine has it all.
   void finish();
   /// The engine failed, and may have it all the same.
@@ -39,9 +41,13 @@ class SplitRecords::Rewriting {
                    plugins::WriteBatch* to);
   void remove_element(const std::string& key, const Dot& dot, bool is_read, Split* split);
   plugins::Status put_many(const std::string& key, const State& state);
-  /// A whole record over one that is much the same: what differs is written. Elements lie in the
-  /// order of their dots.
-  plugins::Status put_difference(const std::string& key, Split split, const State& state);
+  /// The dots of the elements that the engine has, ascending.
+  plugins::Status find_elements(const std::string& key, uint32_t life, std::vector<Dot>* dots);
+  /// A whole record over one that is much the same: what differs is written.
+  void put_difference(const std::string& key, Split split, const std::vector<Dot>& there,
+                      const State& state);
+  /// A record that is kept whole, as the batch has left it so far.
+  plugins::Status get_whole(const std::string& key, std::string* record) const;
   plugins::Status change(const std::string& key, std::string_view bytes);
   /// It is kept whole: by the version before, or as its key is long.
   plugins::Status change_whole(const std::string& key, const std::vector<Dot>& removed,

@@ -116,7 +116,8 @@ class SplitRecordsTest : public testing::Test {
   }
 
   /// Takes the first elements off and adds others.
-  plugins::Status change(std::string_view name, State* state, size_t removed, size_t added) {
+  static void add_change(std::string_view name, State* state, size_t removed, size_t added,
+                         WriteBatch* batch) {
     std::vector<Dot> gone;
     for (size_t i = 0; i < std::min(removed, state->siblings.size()); ++i) {
       gone.push_back(state->siblings[i].dot);
@@ -132,11 +133,17 @@ class SplitRecordsTest : public testing::Test {
     const CollectionChange what{head, gone, come};
     std::string bytes;
     encode_collection_change(key(name), what, &bytes);
+    batch->put(change_key(stored(name)), bytes);
+    what.apply_to(state);
+  }
+
+  plugins::Status change(std::string_view name, State* state, size_t removed, size_t added) {
+    State changed = *state;
     WriteBatch batch;
-    batch.put(change_key(stored(name)), bytes);
+    add_change(name, &changed, removed, added, &batch);
     plugins::Status status = records_->apply(batch, plugins::Durability::kNone);
     if (status.ok()) {
-      what.apply_to(state);
+      *state = changed;
     }
     return status;
   }
@@ -195,6 +202,41 @@ TEST_F(SplitRecordsTest, ChangesWhatAnEarlierVersionKeptWhole) {
   EXPECT_TRUE(change("k", &state, 1, 1).ok());
   EXPECT_EQ(held("k"), state);
   EXPECT_EQ(element_records(), 400U);
+}
+
+TEST_F(SplitRecordsTest, ChangesOfAWholeRecordInOneBatchBuildOnEachOther) {
+  const std::string name(500, 'k');  // too long to be kept in parts
+  State state = many(300);
+  std::string record;
+  encode_record(key(name), state, &record);
+  WriteBatch batch;
+  batch.put(stored(name), record);
+  for (int i = 0; i < 2; ++i) {
+    add_change(name, &state, 1, 2, &batch);
+    add_change(name, &state, 1, 2, &batch);
+    EXPECT_TRUE(records_->apply(batch, plugins::Durability::kNone).ok());
+    EXPECT_EQ(held(name), state);
+    batch.clear();
+  }
+}
+
+TEST_F(SplitRecordsTest, WhatIsWrittenAndDeletedAgainAndAgainDoesNotPileUp) {
+  for (Stamp round = 0; round < 5; ++round) {
+    put("k", many(2000, 1 + round * 2000));
+    put("k", State{});
+  }
+  EXPECT_LE(element_records(), 2000U);
+}
+
+TEST_F(SplitRecordsTest, AWholeRecordMendsOneThatLostAnElement) {
+  put("k", many(300));
+  std::string element_key;
+  encode_element_key(stored("k"), 1, {5, kActor}, &element_key);
+  WriteBatch batch;
+  batch.remove(element_key);
+  EXPECT_TRUE(engine_->apply(batch, plugins::Durability::kNone).ok());
+  put("k", many(301));
+  EXPECT_EQ(held("k"), many(301));
 }
 
 TEST_F(SplitRecordsTest, ShowsTheSameAsWholeRecordsAndLeavesNothingBehind) {
