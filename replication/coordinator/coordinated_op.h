@@ -218,6 +218,11 @@ struct CoordinatedOp {
     if (write.home_record.capacity() >= kLargeValueBytes) {
       std::string().swap(write.home_record);
     }
+    read.answer.reset();
+    if (read.merged.siblings.capacity() > kManyElements) [[unlikely]] {
+      read.merged.clear();
+      read.merged.siblings.shrink_to_fit();
+    }
     if (std::any_of(read.merged.siblings.begin(), read.merged.siblings.end(),
                     [&](const Sibling& sibling) { return is_large(sibling.value); })) {
       read.merged.clear();

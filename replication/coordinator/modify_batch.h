@@ -24,9 +24,10 @@ struct ModifyBatch {
   };
   struct Key {
     KeyHolder key;
-    Digest digest = 0;      // of what this node holds
-    State seen;             // what other copies hold beyond that, merged; owned
-    bool has_seen = false;  // there is something in `seen`
+    Digest digest = 0;                 // of what this node holds
+    State seen;                        // what other copies hold beyond that, merged; owned
+    bool has_seen = false;             // there is something in `seen`
+    std::vector<CausalContext> known;  // to each of those copies
   };
   /// An owner that was sent a look.
   struct Asked {

@@ -57,6 +57,7 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
   for (Batch::Key& one : batch.keys) {
     one.has_seen = false;
     one.seen.clear();
+    one.known.clear();
   }
   if (core_.shared_skills(batch.partition()).collections) {
     batch.gap = std::max(batch.gap, stamps_for_elements({living.data(), living.size()}));
@@ -277,6 +278,7 @@ bool ModifyBatches::take_in(Batch& batch, const LookReply& reply) {
     one.seen = one.has_seen ? merge(one.seen, state) : state;
     one.seen.own();
     one.has_seen = true;
+    one.known.push_back(state.context);
   }
   batch.clean = std::min(batch.clean, reply.rounds.clean);
   return true;

@@ -48,7 +48,11 @@ void KeyLoads::wait(Keys keys, Then then) {
     loading.keys[i].key.assign(keys[i]);
     core_.key_changes.watch(keys[i].hash);
   }
-  core_.ports.load(loading.keys.front().key.ref(), token);  // the others follow it
+  while (loading.awaited + 1 < keys.size() &&
+         core_.large_keys.find(keys[loading.awaited]) != nullptr) {
+    ++loading.awaited;
+  }
+  core_.ports.load(loading.keys[loading.awaited].key.ref(), token);  // the others follow it
 }
 
 void KeyLoads::hold(Loading::Key& key, State&& state) {

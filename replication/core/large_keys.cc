@@ -13,6 +13,7 @@ Collection* LargeKeys::find(const KeyRef& key) {
   if (place == places_.end() || place->second->name != key.key) {
     return nullptr;
   }
+  may_have_grown_ = true;
   keys_.splice(keys_.begin(), keys_, place->second);
   return place->second->collection.get();
 }
@@ -24,6 +25,7 @@ Collection* LargeKeys::add(const KeyRef& key, const State& state) {
     }
     keys_.erase(place->second);
   }
+  may_have_grown_ = true;
   Key& added = keys_.emplace_front();
   added.name.assign(key.key);
   added.ref = key;
@@ -62,6 +64,9 @@ size_t LargeKeys::memory_bytes() const {
 }
 
 void LargeKeys::keep_within(size_t memory_bytes_max) {
+  if (!std::exchange(may_have_grown_, false)) {
+    return;
+  }
   size_t bytes = memory_bytes();
   while (bytes > memory_bytes_max && keys_.size() > 1) {
     bytes -= keys_.back().collection->memory_bytes();

@@ -32,6 +32,8 @@ class LargeKeys {
   size_t memory_bytes() const;
   /// Drops those that were not used for the longest time until the rest takes no more, or is one.
   void keep_within(size_t memory_bytes_max);
+  /// Whether any was used since then.
+  bool may_have_grown() const { return may_have_grown_; }
 
  private:
   struct Key {
@@ -43,6 +45,7 @@ class LargeKeys {
 
   Keys keys_;                                            // the one used last in front
   std::unordered_map<uint64_t, Keys::iterator> places_;  // by hash
+  bool may_have_grown_ = false;
 };
 
 }  // namespace kindred

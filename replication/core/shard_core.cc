@@ -248,7 +248,8 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
       !Collection::suits(state, config.large_elements_min)) [[likely]] {
     return nullptr;
   }
-  return large_keys.add(key, state);
+  Collection* held = large_keys.find(key);
+  return held != nullptr ? held : large_keys.add(key, state);
 }
 
 StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection,

@@ -56,6 +56,7 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
 
 void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
   if (!message.whole_state) {
+    core_.keep_if_large(message.key, state);  // or each read would load all of it
     return tell_digest(from, message, digest(state));
   }
   FetchReply reply = begin_reply(message);

@@ -14,7 +14,8 @@ constexpr uint64_t kPatienceUs = 5'000'000;
 
 }  // namespace
 
-void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key, Now now) {
+void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key, const Dot& basis,
+                      Now now) {
   auto place = keys_.find(key.hash);
   if (place == keys_.end()) {
     const auto before = again_.find(key.hash);
@@ -25,6 +26,7 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
     place = keys_.try_emplace(key.hash).first;
     place->second.key.assign(key);
     place->second.source = from;
+    place->second.basis = basis;
     place->second.times = times;
     ask(place->second, now);
   }
@@ -62,6 +64,14 @@ void LateWrites::ask(Key& key, Now now) {
   core_.ports.send(key.source, fetch);
 }
 
+/// The sender may have it no more, after a flush for one: asking again would not help.
+bool LateWrites::brings_basis(const Key& key, const FetchReply& reply) {
+  State state;
+  return reply.status == FetchStatus::kOk && reply.has_record &&
+         core_.ports.decode(key.key.ref(), reply.record, &state) &&
+         state.context.vector_covers(key.basis);
+}
+
 /// The state is merged like any that a repair brings, and then what came meanwhile in its turn.
 void LateWrites::on_reply(NodeId from, const FetchReply& reply, Now now) {
   for (auto place = keys_.begin(); place != keys_.end(); ++place) {
@@ -70,7 +80,7 @@ void LateWrites::on_reply(NodeId from, const FetchReply& reply, Now now) {
     }
     auto node = keys_.extract(place);
     const Key& late = node.mapped();
-    if (reply.status != FetchStatus::kOk || !reply.has_record) {
+    if (!brings_basis(late, reply)) {
       return refuse_all(late);
     }
     Replicate state;

@@ -23,7 +23,8 @@ class LateWrites {
   LateWrites(ShardCore& core, Replica& replica, Store store)
       : core_(core), replica_(replica), store_(std::move(store)) {}
 
-  void hold(NodeId from, const LookedWrite& message, const KeyRef& key, Now now);
+  /// `basis`: the last write of the key that the change builds on.
+  void hold(NodeId from, const LookedWrite& message, const KeyRef& key, const Dot& basis, Now now);
   void on_reply(NodeId from, const FetchReply& reply, Now now);
   void on_peer_down(NodeId peer);
   void tick(Now now);
@@ -33,6 +34,7 @@ class LateWrites {
   struct Key {
     KeyHolder key;
     NodeId source = 0;
+    Dot basis;  // of the first write
     MessageId asked_as = 0;
     uint64_t asked_us = 0;
     uint32_t times = 0;  // the state was fetched, one after the other
@@ -41,6 +43,7 @@ class LateWrites {
   };
 
   void ask(Key& key, Now now);
+  bool brings_basis(const Key& key, const FetchReply& reply);
   void refuse(NodeId from, MessageId id);
   void refuse_all(const Key& key);
   template <typename Predicate>

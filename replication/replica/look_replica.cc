@@ -202,7 +202,7 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
   for (size_t i = 0; i < message.follows.size(); ++i) {
     const bool is_late = message.follows[i] > held[i].state.context.stamp_of(message.dot.actor) + 1;
     if (is_late && !KINDRED_BUG(change_without_its_basis)) {
-      return late_.hold(from, message, keys[i], now);
+      return late_.hold(from, message, keys[i], {message.follows[i] - 1, message.dot.actor}, now);
     }
   }
   ReplicateAck ack;

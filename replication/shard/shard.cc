@@ -456,7 +456,7 @@ bool Shard::needs_tick() const {
   return !turns_.idle() || look_replica_.late_writes().active() || !coordinator_.idle() ||
          !scanner_.idle() || fill_.active() || departure_.active() || sweep_.active() ||
          handoff_.active() || tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
-         (core_.has_cluster() && reaper_.active());
+         core_.large_keys.may_have_grown() || (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.
