@@ -116,7 +116,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
-    if (operation.has_flag(op_flag::kWantAnswer)) {
+    if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }
     return reads_.begin(op, now);

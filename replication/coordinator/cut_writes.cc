@@ -17,22 +17,24 @@ namespace kindred {
 
 namespace {
 
-/// HSET, SADD, ZADD, LPUSH, RPUSH, PFADD, PFMERGE: they need nothing that is there. ZINCRBY does,
-/// and LPUSHX, and ZADD with NX, XX, GT or LT.
+/// HSET, SADD, ZADD, LPUSH, RPUSH, PFADD, PFMERGE, DPUT of a field: they need nothing that is
+/// there. ZINCRBY does, and LPUSHX, and ZADD with NX, XX, GT or LT.
 bool adds(const Operation& operation) {
   const auto write = element_write_of(operation);
-  return write && (write->what == ElementRequest::What::kPut || write->type == kTypeHyperLogLog ||
-                   (write->what == ElementRequest::What::kPush &&
-                    (write->cursor & push_flag::kIfListExists) == 0) ||
-                   (write->what == ElementRequest::What::kAddScored &&
-                    (write->cursor & ~score_flag::kCountChanged) == 0));
+  return write &&
+         (write->what == ElementRequest::What::kPut ||
+          write->what == ElementRequest::What::kPutVersion || write->type == kTypeHyperLogLog ||
+          (write->what == ElementRequest::What::kPush &&
+           (write->cursor & push_flag::kIfListExists) == 0) ||
+          (write->what == ElementRequest::What::kAddScored &&
+           (write->cursor & ~score_flag::kCountChanged) == 0));
 }
 
 /// Schedulers claim jobs by what ZREM answers, so it takes.
 bool only_removes(const Operation& operation) {
   const auto write = element_write_of(operation);
   return write &&
-         (write->goes_alone() ||
+         (write->what == ElementRequest::What::kRemoveVersion ||
           (write->what == ElementRequest::What::kPop && KINDRED_BUG(list_popped_in_a_cut)) ||
           (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
 }
@@ -98,7 +100,8 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
       op.operation.modification == Modification::kElements) {
     Workspace workspace(state, seen.shown(), now.cluster_ms,
                         keyspace == nullptr ? 0 : keyspace->ttl_ms, Sight::kPart);
-    Outcome outcome = workspace.run(op.operation, MutationLimits{});
+    Outcome outcome =
+        workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
     mutation = workspace.result();
     mutation.outcome = std::move(outcome);
   } else {
@@ -108,6 +111,7 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   if (mutation.effect == Mutation::Effect::kNothing) {
     const ReadRepair plan = parts_.reads.plan_repair(op);
     Outcome outcome = std::move(write.outcome);
+    tell_context_of_field(op.operation, &outcome);
     parts_.requests.end(op, std::move(outcome), now);
     return parts_.repairs.send(plan, now);
   }

@@ -108,7 +108,7 @@ class ModifyBatches {
     Digest digest = 0;
     Collection* large = nullptr;  // of which changes alone are written
     std::vector<Dot> read;        // its siblings that the requests see
-    bool is_part = false;         // there are others
+    Beside beside;                // the others
   };
   /// What becomes of a key: all of it, or a change of a large collection.
   struct KeyWrite {
@@ -121,12 +121,13 @@ class ModifyBatches {
     Stamp follows = 0;  // see LookedWrite
   };
   using Requests = std::span<const CoordinatedOp* const>;
-  Beside read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
-                   std::span<Before> before, std::span<State> states, Now now) const;
+  void read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
+                 std::span<Before> before, std::span<State> states, Now now) const;
   Computed compute_requests(Batch& batch, Requests requests, std::span<const State> states,
-                            const Beside& beside, Now now);
+                            std::span<const Before> before, Now now);
   Computed compute_transaction(Batch& batch, const CoordinatedOp& request,
-                               std::span<const State> states, const MutationTime& time);
+                               std::span<const State> states, std::span<const Before> before,
+                               const MutationTime& time);
   Computed compute_in_turn(Batch& batch, Requests requests, const State& state,
                            const Beside& beside, const MutationTime& time);
   Computed compute_beside_siblings(Batch& batch, const CoordinatedOp& request, const State& state,

@@ -52,34 +52,44 @@ bool ran_out(const Operation& operation, uint64_t now_ms) {
   return is_lock(operation) && operation.expire_at_ms != 0 && operation.expire_at_ms <= now_ms;
 }
 
+/// Adds to the excerpt what the first of the requests need of a batch's key, and tells how many
+/// these are.
+size_t add_requests(std::span<const CoordinatedOp* const> requests, bool is_transaction, size_t key,
+                    Excerpt* excerpt) {
+  if (is_transaction) {
+    TransactionProgram program;
+    const bool is_read = decode_program(requests.front()->operation.value.bytes(), &program);
+    return is_read && excerpt->add(program, key) ? 1 : 0;
+  }
+  size_t fitting = 0;
+  while (fitting < requests.size() && excerpt->add(requests[fitting]->operation)) {
+    ++fitting;
+  }
+  return fitting;
+}
+
 }  // namespace
 
-/// The states that the requests see: of one large collection the part that they need, as many of
-/// them as go by one part. Returns what else there is.
-Beside ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
-                                std::span<Before> before, std::span<State> states, Now now) const {
+/// The states that the requests see: of a large collection the part that they need. As many of
+/// them are left as go by one part.
+void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
+                              std::span<Before> before, std::span<State> states, Now now) const {
   const uint64_t surely_ms = now.cluster_ms + 2ULL * core_.config.clock_error_ms;
-  Beside beside;
   for (size_t i = 0; i < held.size(); ++i) {
     const Collection* large = held[i].large;
     if (large == nullptr) [[likely]] {
       states[i] = std::move(held[i].state);
       continue;
     }
-    if (!batch.is_transaction && !large->has_ended(surely_ms)) {
-      Excerpt excerpt(*large);
-      size_t fitting = 0;
-      while (fitting < requests->size() && excerpt.add((*requests)[fitting]->operation)) {
-        ++fitting;
-      }
-      beside = fitting > 0 ? excerpt.beside() : beside;
-      if (beside.count > 0) {
-        states[i] = excerpt.state();
-        *requests = requests->first(fitting);
-      }
-    }
-    before[i].is_part = beside.count > 0;
-    if (!before[i].is_part) {
+    Excerpt excerpt(*large);
+    const size_t fitting = large->has_ended(surely_ms)
+                               ? 0
+                               : add_requests(*requests, batch.is_transaction, i, &excerpt);
+    if (const Beside beside = fitting > 0 ? excerpt.beside() : Beside(); beside.count > 0) {
+      before[i].beside = beside;
+      states[i] = excerpt.state();
+      *requests = requests->first(fitting);
+    } else {
       states[i] = large->whole();
     }
     before[i].read.reserve(states[i].siblings.size());
@@ -87,12 +97,11 @@ Beside ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::spa
       before[i].read.push_back(sibling.dot);
     }
   }
-  return beside;
 }
 
 ModifyBatches::Computed ModifyBatches::compute_requests(
     Batch& batch, std::span<const CoordinatedOp* const> requests, std::span<const State> states,
-    const Beside& beside, Now now) {
+    std::span<const Before> before, Now now) {
   // A key lives up to its end by the dot's time, which all later looks are above; where dots run
   // ahead of the clocks, by the fastest of these. Twice the error is what two of them differ by.
   const uint64_t error_ms = 2ULL * core_.config.clock_error_ms;
@@ -103,9 +112,10 @@ ModifyBatches::Computed ModifyBatches::compute_requests(
                                       : now.cluster_ms - std::min(now.cluster_ms, error_ms));
   batch.outcomes.clear();
   if (batch.is_transaction) {
-    return compute_transaction(batch, *requests.front(), states, time);
+    return compute_transaction(batch, *requests.front(), states, before, time);
   }
   const State& state = states.front();
+  const Beside& beside = before.front().beside;
   if (beside.count > 0) {
     return compute_in_turn(batch, requests, state, beside, time);
   }
@@ -122,6 +132,7 @@ ModifyBatches::Computed ModifyBatches::compute_requests(
 ModifyBatches::Computed ModifyBatches::compute_transaction(Batch& batch,
                                                            const CoordinatedOp& request,
                                                            std::span<const State> states,
+                                                           std::span<const Before> before,
                                                            const MutationTime& time) {
   Computed computed;
   computed.done = 1;
@@ -138,7 +149,8 @@ ModifyBatches::Computed ModifyBatches::compute_transaction(Batch& batch,
     const KeyRef key = batch.keys[i].key.ref();
     const Keyspace* keyspace = core_.keyspace_of(key.key);
     seen.emplace_back(states[i], keyspace, key, time.now_ms, core_.ports);
-    inputs.push_back({&states[i], seen.back().shown(), keyspace == nullptr ? 0 : keyspace->ttl_ms});
+    inputs.push_back({&states[i], seen.back().shown(), keyspace == nullptr ? 0 : keyspace->ttl_ms,
+                      before[i].beside});
     if (seen.back().is_open() && is_used[i]) {
       outcome.code = OutcomeCode::kConflict;
       outcome.needed = 1;
@@ -169,6 +181,7 @@ ModifyBatches::Computed ModifyBatches::compute_in_turn(
                       beside);
   MutationLimits limits;
   limits.value_bytes_max = core_.config.value_bytes_max;
+  limits.siblings_max = core_.config.siblings_max;
   Computed computed;
   for (size_t copied = 0; computed.done < requests.size() && copied < kCopiedBytesMax;
        ++computed.done) {

@@ -21,6 +21,19 @@ bool remove_from(List& list, NodeId node) {
   return true;
 }
 
+/// Whether the copies that were looked at know all that others than `writer` did to `held`. What
+/// they lack of the writer's they fetch before they take its next change; nothing tells them of
+/// the rest.
+bool know_other_writers(std::span<const CausalContext> copies, const CausalContext& held,
+                        ActorId writer) {
+  return std::all_of(copies.begin(), copies.end(), [&](const CausalContext& known) {
+    const auto entries = held.vector();
+    return std::all_of(entries.begin(), entries.end(), [&](const CausalContext::Entry& entry) {
+      return entry.actor == writer || known.stamp_of(entry.actor) >= entry.stamp;
+    });
+  });
+}
+
 /// Makes of what was read what is written, under `dot`. False where there is no room below it: of
 /// several versions that get a new expiry each needs a stamp of its own, up to the one that was
 /// told.
@@ -89,7 +102,9 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
         whole.take_whole();
       }
       // Who asked for it may be behind this copy, as long as a large state is on its way there.
-      key.has_seen = key.has_seen && !includes(whole.state, key.seen);
+      key.has_seen =
+          key.has_seen && !(includes(whole.state, key.seen) &&
+                            know_other_writers(key.known, whole.state.context, batch.dot.actor));
       if (key.has_seen || !core_.shared_skills(partition).changes) {
         held[i] = std::move(whole);
       }
@@ -116,8 +131,8 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   boost::container::small_vector<State, 1> read(keys.size());
   const std::span<State> states(read.data(), read.size());
   Requests run = requests;
-  const Beside beside = read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
-  Computed computed = compute_requests(batch, run, states, beside, now);
+  read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
+  Computed computed = compute_requests(batch, run, states, {before.data(), before.size()}, now);
   give_back(batch, computed.done);
   const bool writes = std::any_of(
       computed.writes.begin(), computed.writes.end(),
@@ -171,8 +186,8 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
       one.change = change_of(before[i].read, states[i], batch.dot);
     }
     // Where most of a collection is new it goes as a whole.
-    if (stays_large &&
-        (before[i].is_part || 2 * one.change.context.dots().size() < states[i].siblings.size())) {
+    if (stays_large && (before[i].beside.count > 0 ||
+                        2 * one.change.context.dots().size() < states[i].siblings.size())) {
       one.large = before[i].large;
       one.follows = one.large->head().context.stamp_of(batch.dot.actor) + 1;
       one.record = core_.ports.encode(keys[i], one.change);

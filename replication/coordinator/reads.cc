@@ -89,7 +89,7 @@ bool Reads::begin_on_large(Op& op, Now now) {
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
   }
-  const bool is_question = (op.flags & op_flag::kWantAnswer) != 0;
+  const bool is_question = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
   auto answer = read_collection(*large, op.flags,
                                 is_question ? op.operation.value.bytes() : std::string_view(),
                                 now.cluster_ms);
@@ -123,6 +123,10 @@ void Reads::begin_again(Op& op, Now now) {
 void Reads::take_own(Op& op, const State& state, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
     return parts_.placing.leave(op, now);
+  }
+  if (op.kind == OpKind::kRead && op.home == 0 &&
+      core_.keep_if_large(op.key.ref(), state) != nullptr && begin_on_large(op, now)) [[unlikely]] {
+    return;
   }
   ReadState& read = op.read;
   if (&state != &read.merged) {
@@ -319,6 +323,13 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     if (op->kind == OpKind::kExplain && reply.has_record) {
       take_state(*op, *asked, reply);
     }
+  } else if (reply.has_record && read.answer != nullptr) {
+    if (!is_written_since(*op, reply)) {
+      read.wants_whole = true;
+      return begin_again(*op, now);
+    }
+    asked->status = Asked::Status::kDone;
+    read.acks.add(ack_of(*op, *asked));
   } else if (reply.has_record) {
     take_state(*op, *asked, reply);
   } else if (asked->whole_state) {
@@ -327,7 +338,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     asked->status = Asked::Status::kDone;
     asked->digest = read.local_digest;
     read.acks.add(ack_of(*op, *asked));
-  } else if (read.answer != nullptr) {
+  } else if (read.answer != nullptr && is_as_answered(*op)) {
     read.wants_whole = true;
     return begin_again(*op, now);
   } else {
@@ -335,6 +346,19 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     return ask(*op, *asked);
   }
   judge(*op, now);
+}
+
+/// Whether this node's copy of a large collection is still what the read's answer was taken from.
+bool Reads::is_as_answered(const Op& op) {
+  const Collection* large = core_.large_keys.find(op.key.ref());
+  return large != nullptr && large->digest() == op.read.local_digest;
+}
+
+/// Whether another copy differs from that only by what this node wrote since: see take_state().
+bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
+  State state;
+  return core_.ports.decode(op.key.ref(), reply.record, &state) &&
+         is_ahead_by(parts_.own.actor(op), state, op.read.answer->state);
 }
 
 void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {

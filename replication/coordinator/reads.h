@@ -45,6 +45,8 @@ class Reads {
   QuorumRule rule_of(const Op& op) const;
   void take_own(Op& op, const State& state, Now now);
   [[nodiscard]] bool begin_on_large(Op& op, Now now);
+  bool is_as_answered(const Op& op);
+  bool is_written_since(const Op& op, const FetchReply& reply);
   void ask_others(Op& op, Now now);
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);

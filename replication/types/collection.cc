@@ -114,7 +114,9 @@ Collection::Collection(const State& state) {
         before != nullptr && (is_list() ? place_of(*before) == place_of(element)
                                         : element_of(*before).name == element_of(element).name);
     hidden_ += is_same ? 1 : 0;
-    lent_ += is_list() && is_lent(element) ? 1 : 0;
+    if (is_list() && is_lent(element)) {
+      lent_.push_back(&element);
+    }
     before = &element;
     return true;
   };
@@ -220,7 +222,9 @@ const Sibling* Collection::add(const Sibling& sibling) {
     return kept;
   }
   hidden_ += has_other(*kept) ? 1 : 0;
-  lent_ += is_list() && is_lent(*kept) ? 1 : 0;
+  if (is_list() && is_lent(*kept)) {
+    lent_.push_back(kept);
+  }
   if (has_place(*kept)) {
     by_place_.insert(kept);
   }
@@ -245,7 +249,7 @@ void Collection::remove(const Sibling* sibling) {
       by_name_.erase(sibling);
     }
     hidden_ -= has_other(*sibling) ? 1 : 0;
-    lent_ -= is_list() && is_lent(*sibling) ? 1 : 0;
+    std::erase(lent_, sibling);
   }
   auto* place = const_cast<Sibling*>(sibling);
   place->value = Value{};

@@ -430,8 +430,8 @@ Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
   }
 }
 
-Outcome replace_versions(const ElementRequest& request, const ClientContext& context,
-                         State* state) {
+Outcome replace_versions(const ElementRequest& request, const ClientContext& context, State* state,
+                         uint64_t now_ms, const MutationLimits& limits) {
   if (request.type == kTypeStream) {
     return failure(OutcomeCode::kWrongType);  // its parts have names of their own
   }
@@ -455,16 +455,37 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
     }
     value = score_bytes(rounded);
   }
-  const size_t before = state->siblings.size();
-  state->siblings.erase(std::remove_if(state->siblings.begin(), state->siblings.end(),
-                                       [&](const Sibling& sibling) {
-                                         return sibling.type == request.type &&
-                                                element_of(sibling).name == name &&
-                                                context.covered.covers(sibling.dot);
-                                       }),
-                        state->siblings.end());
+  const Lifetimes lifetimes(*state);
+  const auto is_version = [&](const Sibling& sibling) {
+    return sibling.type == request.type && element_of(sibling).name == name &&
+           lifetimes.is_alive(sibling, now_ms);
+  };
+  const auto is_replaced = [&](const Sibling& sibling) {
+    return is_version(sibling) && context.covered.covers(sibling.dot);
+  };
+  auto& siblings = state->siblings;
+  const bool replaces = std::any_of(siblings.begin(), siblings.end(), is_replaced);
+  // Merges may go over the limit: a write that adds no version is not refused.
+  const auto versions =
+      static_cast<size_t>(std::count_if(siblings.begin(), siblings.end(), is_version));
+  if (puts && !replaces && versions >= limits.siblings_max) {
+    Outcome refused = failure(OutcomeCode::kTooManySiblings);
+    refused.needed = static_cast<uint8_t>(std::min<size_t>(limits.siblings_max, UINT8_MAX));
+    refused.seen = static_cast<uint8_t>(std::min<size_t>(versions + 1, UINT8_MAX));
+    return refused;
+  }
+  if (puts) {
+    ElementRequest written = request;
+    written.arguments = {name, value};
+    written.arguments.resize(has_values(request.type) ? 2 : 1);
+    if (const OutcomeCode code = check_size(written, *state, now_ms, limits);
+        code != OutcomeCode::kOk) {
+      return failure(code);
+    }
+  }
+  siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_replaced), siblings.end());
   Outcome outcome;
-  outcome.applied = puts || state->siblings.size() < before;
+  outcome.applied = puts || replaces;
   if (puts) {
     state->siblings.push_back(new_element(request.type, {name, value}));
   }

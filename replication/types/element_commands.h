@@ -30,7 +30,7 @@ inline constexpr size_t kPackedElementsMax = 128;
 
 /// DPUT and DDEL of a field (ElementRequest::is_of_versions()).
 [[nodiscard]] Outcome replace_versions(const ElementRequest& request, const ClientContext& context,
-                                       State* state);
+                                       State* state, uint64_t now_ms, const MutationLimits& limits);
 
 /// How many a client sees: of a stream, the entries.
 [[nodiscard]] size_t count_elements(const State& state, uint8_t type, uint64_t now_ms);

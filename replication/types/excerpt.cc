@@ -7,19 +7,18 @@
 
 #include "replication/types/element_commands.h"
 #include "replication/types/elements.h"
+#include "replication/types/list_commands.h"
 #include "replication/types/list_places.h"
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
-#include "replication/types/stream_requests.h"
 
 namespace kindred {
 
 namespace {
 
+using Link = TransactionProgram::Link;
 using What = ElementRequest::What;
 
-/// Of a part that is larger than one in so many elements, a look at all costs no more.
-constexpr size_t kPartMax = 8;
 constexpr size_t kByChanceMax = 1024;
 
 /// Members of a sorted set side by side.
@@ -156,7 +155,7 @@ std::optional<Outcome> tell_rank(const Collection& all, const ElementRequest& re
   return outcome;
 }
 
-/// Of a list: LRANGE, and what stands at an end.
+/// Of a list: LRANGE.
 std::optional<Outcome> tell_places(const Collection& all, const ElementRequest& request) {
   if (!all.is_plain()) {
     return std::nullopt;
@@ -164,10 +163,6 @@ std::optional<Outcome> tell_places(const Collection& all, const ElementRequest& 
   SortedRange range;
   range.first = request.integer;
   range.last = static_cast<int64_t>(request.cursor);
-  if (request.what == What::kListEnd) {
-    range.first = request.cursor == 0 ? 0 : -1;
-    range.last = range.first;
-  }
   ItemWriter items;
   for (const Sibling* element : elements_at(all, *find_ranks(all, range))) {
     items.add(bytes_of_element(*element));
@@ -187,7 +182,6 @@ std::optional<Outcome> answer_request(const Collection& all, const ElementReques
     case What::kRank:
       return tell_rank(all, request);
     case What::kListRange:
-    case What::kListEnd:
       return tell_places(all, request);
     default:
       break;
@@ -199,6 +193,38 @@ std::optional<Outcome> answer_request(const Collection& all, const ElementReques
   MutationLimits limits;
   limits.beside = excerpt.beside();
   return run_read(request, excerpt.state(), now_ms, limits);
+}
+
+/// DGET; see read_collection(). Its client's context is made of the head alone, so that must fit.
+std::optional<Outcome> read_versions(const Collection& all, std::string_view question,
+                                     uint64_t now_ms) {
+  ElementRequest request;
+  const CausalContext& known = all.head().context;
+  if (!decode_request(question, &request) || all.has_ended(now_ms) ||
+      all.size() == all.ends().size() || !known.dots().empty() ||
+      known.vector().size() > kClientContextEntriesMax) {
+    return std::nullopt;
+  }
+  ElementRequest count;
+  count.type = request.type = all.type();
+  count.what = What::kCount;
+  std::optional<Outcome> outcome = answer_request(all, count, now_ms);
+  Excerpt excerpt(all);
+  if (!outcome || !excerpt.add(request)) {
+    return std::nullopt;
+  }
+  outcome->is_answered = true;
+  outcome->state = excerpt.state();
+  size_t rank = all.size() - 1;
+  while (all.by_dot().at(rank)->type == kTypeEnd) {
+    --rank;
+  }
+  if (const Sibling& newest = *all.by_dot().at(rank); outcome->state.find(newest.dot) == nullptr) {
+    auto& siblings = outcome->state.siblings;
+    siblings.push_back(newest);
+    std::sort(siblings.begin(), siblings.end(), DotOrder::stands_before);
+  }
+  return outcome;
 }
 
 }  // namespace
@@ -228,9 +254,12 @@ bool Excerpt::add(const ElementRequest& request) {
   if (all_.type() == kTypeStream) {
     return all_.is_plain() && add_of_stream(request);
   }
+  if (all_.type() == kTypeList) {
+    return !all_.has_hidden() && add_of_list(request);
+  }
   switch (request.what) {
     case What::kCount:
-      return all_.type() != kTypeList || all_.is_plain();
+      return true;
     case What::kFind:
     case What::kRemove:
       return add_names(request, 0, 1);
@@ -251,12 +280,54 @@ bool Excerpt::add(const ElementRequest& request) {
       return add_page(request);
     case What::kTakeRange:
       return add_range(request);
+    default:
+      return false;
+  }
+}
+
+bool Excerpt::add(const TransactionProgram& program, size_t key) {
+  return !program.keys[key].is_watched &&
+         std::all_of(program.actions.begin(), program.actions.end(),
+                     [&](const TransactionProgram::Action& action) {
+                       return action.key != key || add_action(action);
+                     });
+}
+
+/// Of reads only those whose part does not depend on what was written before them.
+bool Excerpt::add_action(const TransactionProgram::Action& action) {
+  if (action.link != Link::kNone && action.link != Link::kIfSo &&
+      action.link != Link::kTakeElement && action.link != Link::kPushElement) {
+    return false;
+  }
+  const Operation& operation = action.operation;
+  if (operation.kind != OpKind::kRead) {
+    return add(operation);
+  }
+  ElementRequest request;
+  return operation.has_flag(op_flag::kWantAnswer) &&
+         decode_request(operation.value.bytes(), &request) &&
+         (request.what == What::kCount || request.what == What::kFind ||
+          request.what == What::kListEnd) &&
+         add(request);
+}
+
+/// Elements that were lent are in every part.
+bool Excerpt::add_of_list(const ElementRequest& request) {
+  switch (request.what) {
+    case What::kCount:
+      return true;
     case What::kPush:
-      return all_.is_plain() && is_shared_with(Kind::kByRank);
+      added_ += std::max<size_t>(request.arguments.size(), 1);  // LMOVE's is not known yet
+      return true;
     case What::kPop:
     case What::kLend:
-      return request.arguments.empty() &&
-             add_ends(request.what == What::kLend ? 1 : request.integer, request.cursor != 0);
+    case What::kListEnd:
+      return add_ends(request.what == What::kPop ? request.integer : 1, request.cursor != 0);
+    case What::kTrim: {
+      const auto [first, last] = trimmed_off(request, all_.by_place().size() + added_);
+      return add_ends(static_cast<int64_t>(first), /*from_last=*/false) &&
+             add_ends(static_cast<int64_t>(last), /*from_last=*/true);
+    }
     default:
       return false;
   }
@@ -264,7 +335,7 @@ bool Excerpt::add(const ElementRequest& request) {
 
 /// All versions of every `step`th argument from the `first` on.
 bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t step) {
-  if (all_.type() == kTypeList || !is_shared_with(Kind::kNamed)) {
+  if (!is_shared_with(Kind::kNamed)) {
     return false;
   }
   for (size_t i = first; i < request.arguments.size(); i += step) {
@@ -277,89 +348,10 @@ void Excerpt::add_name(std::string_view name) {
   all_.visit_versions(name, [this](const Sibling& version) { named_.push_back(&version); });
 }
 
-/// Its figures in any case: they say that it is there, and go with each write.
-bool Excerpt::add_of_stream(const ElementRequest& request) {
-  const auto& arguments = request.arguments;
-  add_name(figures_name());
-  switch (request.what) {
-    case What::kCount:
-      return true;
-    case What::kAddEntry:
-      return arguments.size() == 3 && add_trimmed(arguments[1], /*adds_entry=*/true);
-    case What::kTrimEntries:
-      return arguments.size() == 1 && add_trimmed(arguments.front(), /*adds_entry=*/false);
-    case What::kRemoveEntries:
-      for (const std::string_view id : arguments) {
-        add_name(entry_name(id_from(id).value_or(StreamId{})));
-      }
-      return is_shared_with(Kind::kNamed);
-    case What::kExistence:
-      for (const std::string_view group : arguments) {
-        add_name(group_name(group));
-      }
-      return is_shared_with(Kind::kNamed);
-    case What::kEntries:
-      return add_entries(request);
-    default:
-      return false;
-  }
-}
-
-/// The lowest entries, as many as may go, and the one behind them.
-bool Excerpt::add_trimmed(std::string_view trim, bool adds_entry) {
-  StreamTrim what;
-  if (!decode(trim, &what)) {
-    return false;
-  }
-  const size_t size = all_.by_place().size();
-  entries_added_ += adds_entry ? 1 : 0;
-  size_t gone = 0;
-  if (what.by == StreamTrim::By::kLength && size + entries_added_ > what.length) {
-    gone = size + entries_added_ - static_cast<size_t>(what.length);
-  } else if (what.by == StreamTrim::By::kId) {
-    gone = all_.by_place().count_before(
-        [&what](uint64_t, const Sibling& entry) { return entry_id(element_of(entry)) < what.id; });
-  }
-  if (gone > size / kPartMax || !is_shared_with(Kind::kByRank)) {
-    return false;
-  }
-  first_ = std::max(first_, gone + 1);
-  return true;
-}
-
-bool Excerpt::add_entries(const ElementRequest& request) {
-  const auto from = request.arguments.empty() ? std::nullopt : id_from(request.arguments.front());
-  const auto to = request.arguments.size() != 2 ? std::nullopt : id_from(request.arguments[1]);
-  if (!from || !to || request.integer < 0 || !is_shared_with(Kind::kNamed)) {
-    return false;
-  }
-  const auto rank_of = [this](const StreamId& id, bool is_behind) {
-    return all_.by_place().count_before([&](uint64_t, const Sibling& entry) {
-      const auto its = entry_id(element_of(entry));
-      return is_behind ? its <= id : its < id;
-    });
-  };
-  Ranks ranks;
-  ranks.first = rank_of(*from, false);
-  const size_t end = std::max(ranks.first, rank_of(*to, true));
-  ranks.count = end - ranks.first;
-  if (request.integer > 0 && static_cast<uint64_t>(request.integer) < ranks.count) {
-    ranks.count = static_cast<size_t>(request.integer);
-    const bool is_reversed = (request.cursor & stream_flag::kReversed) != 0;
-    ranks.first = is_reversed ? end - ranks.count : ranks.first;
-  }
-  if (ranks.count > all_.size() / 2) {
-    return false;
-  }
-  const std::vector<const Sibling*> entries = elements_at(all_, ranks);
-  named_.insert(named_.end(), entries.begin(), entries.end());
-  return true;
-}
-
 bool Excerpt::add_ends(int64_t count, bool from_last) {
   const size_t size = all_.by_place().size();
   const auto wanted = static_cast<uint64_t>(std::max<int64_t>(count, 0));
-  if (!all_.is_plain() || wanted + first_ + last_ > size / kPartMax ||
+  if (wanted + first_ + last_ + all_.lent().size() > size / kPartMax ||
       !is_shared_with(Kind::kByRank)) {
     return false;
   }
@@ -395,8 +387,7 @@ bool Excerpt::add_by_chance(const ElementRequest& request) {
 /// The page, with all that lie in the place of its last one, and one more: that says that there are
 /// others.
 bool Excerpt::add_page(const ElementRequest& request) {
-  if (all_.type() == kTypeList || all_.count() <= kPackedElementsMax ||
-      !is_shared_with(Kind::kNamed)) {
+  if (all_.count() <= kPackedElementsMax || !is_shared_with(Kind::kNamed)) {
     return false;
   }
   const size_t first = all_.by_name().count_before(
@@ -439,8 +430,15 @@ std::vector<const Sibling*> Excerpt::chosen() const {
     const std::vector<const Sibling*> found = elements_at(all_, {from, count, false});
     elements.insert(elements.end(), found.begin(), found.end());
   };
-  add(0, first_);
-  add(all_.by_place().size() - last_, last_);
+  // Those that were lent may stand at an end, and not count there.
+  const std::vector<const Sibling*>& lent = all_.lent();
+  elements.insert(elements.end(), lent.begin(), lent.end());
+  if (first_ > 0) {
+    add(0, first_ + lent.size());
+  }
+  if (last_ > 0) {
+    add(all_.by_place().size() - last_ - lent.size(), last_ + lent.size());
+  }
   std::sort(elements.begin(), elements.end(),
             [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; });
   elements.erase(std::unique(elements.begin(), elements.end()), elements.end());
@@ -464,9 +462,11 @@ Beside Excerpt::beside() const {
   Beside beside;
   beside.type = all_.type();
   beside.count = all_.count();
+  beside.siblings = all_.size() - all_.ends().size();
   beside.bytes = all_.value_bytes();
   std::set<std::string_view> names;
   for (const Sibling* element : chosen()) {
+    --beside.siblings;
     beside.bytes -= element->value.size();
     if (all_.type() == kTypeStream) {
       beside.count -= entry_id(element_of(*element)) ? 1 : 0;
@@ -482,7 +482,10 @@ Beside Excerpt::beside() const {
 std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                        std::string_view question, uint64_t now_ms) {
   const bool is_asked = (flags & op_flag::kWantAnswer) != 0;
-  if ((flags & op_flag::kWantState) != 0 || (is_asked && !is_element_request(question))) {
+  if ((flags & op_flag::kWantState) != 0) {
+    return read_versions(all, question, now_ms);
+  }
+  if (is_asked && !is_element_request(question)) {
     return std::nullopt;
   }
   Outcome outcome;

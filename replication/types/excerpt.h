@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -11,6 +12,8 @@
 #include "replication/types/collection.h"
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
+#include "replication/types/stream.h"
+#include "replication/types/transaction.h"
 
 namespace kindred {
 
@@ -21,10 +24,12 @@ class Excerpt {
   /// No end of the collection may have come. It outlives this, and does not change meanwhile.
   explicit Excerpt(const Collection& all) : all_(all) {}
 
-  /// Adds what a read-modify-write needs that runs behind those added before. False, and nothing is
-  /// added: it needs more than a part, or what they leave can't be told from here.
+  /// Adds what a read-modify-write needs that runs behind those added before. False, and no more
+  /// may be added: it needs more than a part, or what they leave can't be told from here.
   [[nodiscard]] bool add(const Operation& operation);
   [[nodiscard]] bool add(const ElementRequest& request);
+  /// What all of a program's actions need of one of its keys.
+  [[nodiscard]] bool add(const TransactionProgram& program, size_t key);
 
   /// With the collection's context, floor and ends. Values are shared.
   [[nodiscard]] State state() const;
@@ -35,27 +40,40 @@ class Excerpt {
   /// else may take of that.
   enum class Kind : uint8_t { kNone, kNamed, kByChance, kByRank };
 
+  /// Of a part that is larger than one in so many elements, a look at all costs no more.
+  static constexpr size_t kPartMax = 8;
+
   [[nodiscard]] bool is_shared_with(Kind kind);
   [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t step);
   [[nodiscard]] bool add_ends(int64_t count, bool from_last);
   [[nodiscard]] bool add_by_chance(const ElementRequest& request);
   [[nodiscard]] bool add_page(const ElementRequest& request);
   [[nodiscard]] bool add_range(const ElementRequest& request);
+  [[nodiscard]] bool add_of_list(const ElementRequest& request);
+  [[nodiscard]] bool add_action(const TransactionProgram::Action& action);
+  void add_name(std::string_view name);
+  std::vector<const Sibling*> chosen() const;
+
+  // stream_excerpt.cc
   [[nodiscard]] bool add_of_stream(const ElementRequest& request);
   [[nodiscard]] bool add_trimmed(std::string_view trim, bool adds_entry);
   [[nodiscard]] bool add_entries(const ElementRequest& request);
-  void add_name(std::string_view name);
-  std::vector<const Sibling*> chosen() const;
+  [[nodiscard]] bool add_undelivered(const ElementRequest& request);
+  size_t rank_of(const StreamId& id, bool is_behind) const;
 
   const Collection& all_;
   Kind kind_ = Kind::kNone;
   std::vector<const Sibling*> named_;  // some may be there twice
   size_t first_ = 0;                   // so many from each end of the order
   size_t last_ = 0;
-  size_t entries_added_ = 0;  // to a stream
+  size_t added_ = 0;                             // to a stream or a list, at most
+  std::map<const Sibling*, size_t> read_until_;  // by group: the rank behind what it may have read
 };
 
 /// A read as answer_read() answers it. Nothing where it takes all of the collection's state.
+/// With kWantState the question may say that a part will do: the versions of some names (kFind), or
+/// of none (kCount). The state then has one more element, which shows the type; `is_answered` is
+/// set, and `integer` is the number of all elements.
 [[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                                      std::string_view question, uint64_t now_ms);
 

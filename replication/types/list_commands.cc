@@ -303,14 +303,16 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
   return outcome;
 }
 
-Outcome trim(const ElementRequest& request, State* state, const Order& order) {
-  const auto left = part_of(order, request.integer, static_cast<int64_t>(request.cursor));
-  Outcome outcome = changed(left.size());
-  outcome.applied = left.size() < order.size();
+/// `length`: of the whole list. What is not in `order` stands in the middle, and stays.
+Outcome trim(const ElementRequest& request, State* state, const Order& order, size_t length) {
+  const auto [first, last] = trimmed_off(request, length);
+  const size_t left = length - std::min(length, first + last);
+  Outcome outcome = changed(left);
+  outcome.applied = left < length;
   if (outcome.applied) {
-    Order gone(order.data(), left.empty() ? order.data() : left.data());
-    gone.insert(gone.end(), left.empty() ? order.data() : left.data() + left.size(),
-                order.data() + order.size());
+    Order gone = taken_from(order, ListEnd::kFirst, static_cast<int64_t>(first));
+    const Order behind = taken_from(order, ListEnd::kLast, static_cast<int64_t>(last));
+    gone.insert(gone.end(), behind.begin(), behind.end());
     remove(state, gone);
   }
   return outcome;
@@ -330,6 +332,17 @@ size_t list_arguments_min(What what) {
 }
 
 }  // namespace
+
+Trimmed trimmed_off(const ElementRequest& trim, size_t length) {
+  const auto size = static_cast<int64_t>(length);
+  const int64_t first = trim.integer;
+  const auto last = static_cast<int64_t>(trim.cursor);
+  const auto within = [size](int64_t count) {
+    return static_cast<size_t>(std::clamp<int64_t>(count, 0, size));
+  };
+  return {within(first < 0 ? first + size : first),
+          within(last < 0 ? -(last + 1) : size - 1 - last)};
+}
 
 Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
                   const Beside& beside) {
@@ -384,7 +397,7 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     case What::kRemoveEqual:
       return remove_equal(request, state, order);
     case What::kTrim:
-      return trim(request, state, order);
+      return trim(request, state, order, length);
     default:
       return failure(OutcomeCode::kStorageFailed);
   }

@@ -15,6 +15,13 @@ inline constexpr uint64_t kAtFirst = 1;       // LPUSH
 inline constexpr uint64_t kIfListExists = 2;  // LPUSHX, RPUSHX
 }  // namespace push_flag
 
+/// How many elements LTRIM takes off each end of a list so long; no fewer of a longer one.
+struct Trimmed {
+  size_t first = 0;
+  size_t last = 0;
+};
+[[nodiscard]] Trimmed trimmed_off(const ElementRequest& trim, size_t length);
+
 /// Requests on a list, as run_read() and run_write() in element_commands.h.
 [[nodiscard]] Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
                                 const Beside& beside);

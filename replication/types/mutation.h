@@ -33,13 +33,15 @@ struct Mutation {
 /// Elements of the key beside those of the state that a request is run on, as it needs none of
 /// them.
 struct Beside {
-  size_t count = 0;  // of one type
+  size_t count = 0;     // of one type, as a client counts them
+  size_t siblings = 0;  // with hidden versions, and what a stream has beside its entries
   uint64_t bytes = 0;
   uint8_t type = kTypeString;
 };
 
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
+  size_t siblings_max = SIZE_MAX;  // of one field
   Beside beside = {};
 };
 

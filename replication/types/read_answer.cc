@@ -59,7 +59,8 @@ void answer_string_question(std::string_view bytes, const Sibling* shown, uint64
 }  // namespace
 
 bool answer_elements(uint16_t flags, std::string_view question, const State& state,
-                     const Sibling* shown, uint64_t now_ms, Outcome* outcome) {
+                     const Beside& beside, const Sibling* shown, uint64_t now_ms,
+                     Outcome* outcome) {
   ElementRequest request;
   const bool is_collection = shown != nullptr && shown->type != kTypeString;
   if (!is_collection || (flags & op_flag::kWantAnswer) == 0 || !is_element_request(question) ||
@@ -67,7 +68,7 @@ bool answer_elements(uint16_t flags, std::string_view question, const State& sta
     return false;
   }
   if (shown->type == request.type) {
-    *outcome = run_read(request, state, now_ms, MutationLimits{});
+    *outcome = run_read(request, state, now_ms, MutationLimits{.beside = beside});
   } else {
     outcome->code = OutcomeCode::kWrongType;
   }

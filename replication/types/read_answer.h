@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "replication/ports/operation.h"
+#include "replication/types/mutation.h"
 
 namespace kindred {
 
@@ -16,6 +17,7 @@ void answer_read(uint16_t flags, std::string_view question, uint64_t now_ms, Out
 /// The same for a request on a collection that is there, whose elements stay where they are, as
 /// more are to be read. False for anything else.
 [[nodiscard]] bool answer_elements(uint16_t flags, std::string_view question, const State& state,
-                                   const Sibling* shown, uint64_t now_ms, Outcome* outcome);
+                                   const Beside& beside, const Sibling* shown, uint64_t now_ms,
+                                   Outcome* outcome);
 
 }  // namespace kindred

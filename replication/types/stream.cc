@@ -31,12 +31,6 @@ std::string name_in_group(Kind kind, std::string_view group) {
   return name;
 }
 
-std::string pending_name(std::string_view group, const StreamId& id) {
-  std::string name = name_in_group(Kind::kPending, group);
-  put(&name, id);
-  return name;
-}
-
 /// Of those with one id the last stays.
 template <typename Part>
 void put_in_order(std::vector<Part>& parts) {
@@ -72,6 +66,20 @@ std::string entry_name(const StreamId& id) {
 
 std::string group_name(std::string_view group) {
   return name_of(Kind::kGroup).append(group);
+}
+
+std::string consumer_name(std::string_view group, std::string_view consumer) {
+  return name_in_group(Kind::kConsumer, group).append(consumer);
+}
+
+std::string pending_name(std::string_view group, const StreamId& id) {
+  std::string name = name_in_group(Kind::kPending, group);
+  put(&name, id);
+  return name;
+}
+
+StreamId last_delivered(const Element& group) {
+  return Taker(group.value).take<StreamId>();
 }
 
 std::optional<StreamId> id_after(const StreamId& id) {
@@ -273,7 +281,7 @@ void StreamChange::put_group(std::string_view name, const StreamGroup& group) {
 void StreamChange::put_consumer(std::string_view group, std::string_view name, uint64_t seen_ms) {
   std::string value;
   put(&value, seen_ms);
-  put_.push_back({name_in_group(Kind::kConsumer, group).append(name), std::move(value)});
+  put_.push_back({consumer_name(group, name), std::move(value)});
 }
 
 void StreamChange::put_pending(std::string_view group, const PendingEntry& pending) {
@@ -293,7 +301,7 @@ void StreamChange::remove_entries_below(const std::optional<StreamId>& id) {
 }
 
 void StreamChange::remove_consumer(std::string_view group, std::string_view name) {
-  removed_.push_back(name_in_group(Kind::kConsumer, group).append(name));
+  removed_.push_back(consumer_name(group, name));
 }
 
 void StreamChange::remove_pending(std::string_view group, const StreamId& id) {
@@ -340,7 +348,7 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
     return static_cast<Kind>(part.name.front()) == Kind::kEntry;
   });
   const size_t size_max = adds_entries ? kElementsMax : 2 * kElementsMax;
-  const size_t size_before = siblings.size() + limits.beside.count;
+  const size_t size_before = siblings.size() + limits.beside.siblings;
   if (size_before + put_.size() > size_max) {
     const auto gone = std::count_if(siblings.begin(), siblings.end(), goes);
     const size_t size = size_before - static_cast<size_t>(gone) + put_.size();

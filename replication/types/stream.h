@@ -42,10 +42,14 @@ inline constexpr StreamId kHighestStreamId{UINT64_MAX, UINT64_MAX};
 
 /// Of an element of a stream that is an entry; nothing of others.
 [[nodiscard]] std::optional<StreamId> entry_id(const Element& element);
-/// The names of a stream's elements that are its figures, an entry, and a group.
+/// The names of a stream's elements.
 [[nodiscard]] std::string figures_name();
 [[nodiscard]] std::string entry_name(const StreamId& id);
 [[nodiscard]] std::string group_name(std::string_view group);
+[[nodiscard]] std::string consumer_name(std::string_view group, std::string_view consumer);
+[[nodiscard]] std::string pending_name(std::string_view group, const StreamId& id);
+/// Of an element that is a group: up to where it has read.
+[[nodiscard]] StreamId last_delivered(const Element& group);
 
 struct StreamEntry {
   StreamId id;

@@ -29,6 +29,7 @@ class GroupWrite {
         limits_(limits),
         stream_(read_stream(*state, now_ms, StreamReader::Parts::kAll)),
         name_(argument(1)) {
+    stream_.length += limits.beside.count;
     if (const StreamGroup* group = stream_.find_group(name_); group != nullptr) {
       group_ = *group;
     }

@@ -208,7 +208,8 @@ TransactionResult run_program(const TransactionProgram& program,
     if (key.is_watched && key.expected != witness(*inputs[i].state, time.now_ms)) {
       return result;
     }
-    workspaces.emplace_back(*inputs[i].state, inputs[i].old, time, inputs[i].ttl_ms);
+    workspaces.emplace_back(*inputs[i].state, inputs[i].old, time, inputs[i].ttl_ms, Sight::kQuorum,
+                            inputs[i].beside);
   }
   std::string outcomes;
   size_t copied = 0;

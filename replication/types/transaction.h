@@ -64,11 +64,12 @@ struct TransactionProgram {
 [[nodiscard]] bool decode_program(std::string_view bytes, TransactionProgram* program);
 [[nodiscard]] bool decode_action_outcomes(std::string_view bytes, std::vector<Outcome>* outcomes);
 
-/// What was read of a program's key; `old` and `ttl_ms` as for a Workspace.
+/// What was read of a program's key; `old`, `ttl_ms` and `beside` as for a Workspace.
 struct TransactionInput {
   const State* state = nullptr;
   const Sibling* old = nullptr;
   uint64_t ttl_ms = 0;
+  Beside beside = {};
 };
 struct TransactionResult {
   /// `applied` is false where a key has moved or an action was not as expected, or, with

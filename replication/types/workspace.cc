@@ -70,7 +70,7 @@ Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
   if (action.kind == OpKind::kRead) {
     Outcome outcome;
     const Sibling* shown = value();
-    if (answer_elements(action.flags, action.value.bytes(), state_, shown, time_.now_ms,
+    if (answer_elements(action.flags, action.value.bytes(), state_, beside_, shown, time_.now_ms,
                         &outcome)) {
       return outcome;
     }
@@ -145,7 +145,8 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   const bool is_of_versions = ElementRequest::is_of_versions(request.what);
   Outcome outcome = is_counted       ? write_hyperloglog(request, &state_, time_.now_ms)
-                    : is_of_versions ? replace_versions(request, action.context, &state_)
+                    : is_of_versions ? replace_versions(request, action.context, &state_,
+                                                        time_.now_ms, limits_here)
                                      : run_write(request, &state_, time_.now_ms, limits_here);
   if (!outcome.applied) {
     beside_ = beside;

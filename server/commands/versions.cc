@@ -2,6 +2,7 @@
 #include <charconv>
 #include <iterator>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -98,12 +99,14 @@ void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, u
 
 /// The versions of a string that live; of a collection one, whose value is how many elements it
 /// has.
-std::vector<Sibling> versions_shown(const State& state, uint64_t now_ms) {
+std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
+  const State& state = read.state;
   std::vector<Sibling> shown;
   if (const auto collection = collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
     if (collection->type != kTypeString) {  // a HyperLogLog shows itself
-      const size_t count = count_elements(state, collection->type, now_ms);
+      const size_t count = read.is_answered ? static_cast<size_t>(read.integer)
+                                            : count_elements(state, collection->type, now_ms);
       shown.back().value = Value::copied(std::to_string(count));
     }
     return shown;
@@ -134,13 +137,42 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
   return shown;
 }
 
+/// The key's context. Where that has no room for all who wrote the key, a field's versions go
+/// first.
+ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_field) {
+  State part;
+  if (!read.is_answered) {  // else the state lacks most elements
+    ClientContext context = context_of_read(read.state);
+    if (std::all_of(of_field.begin(), of_field.end(), [&context](const Sibling& version) {
+          return context.covered.covers(version.dot);
+        })) {
+      return context;
+    }
+    part.siblings.assign(of_field.begin(), of_field.end());
+  }
+  part.context = read.state.context;
+  part.floor = read.state.floor;
+  return context_of_read(part);
+}
+
+/// Tells a read what it needs of a large collection: see read_collection().
+std::string part_wanted(std::optional<std::string_view> field) {
+  ElementRequest request;
+  request.what = field ? ElementRequest::What::kFind : ElementRequest::What::kCount;
+  if (field) {
+    request.arguments = {*field};
+  }
+  return encode_request(request);
+}
+
 /// Context, living siblings, and how strict the answer is where that is wanted.
 void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
                     std::optional<std::string_view> field = std::nullopt) {
   const uint64_t now_ms = call.now_ms();
-  const std::string context = context_text(call, key, context_of_read(outcome.state));
-  const std::vector<Sibling> living = field ? versions_of_field(outcome.state, *field, now_ms)
-                                            : versions_shown(outcome.state, now_ms);
+  const std::vector<Sibling> living =
+      field ? versions_of_field(outcome.state, *field, now_ms) : versions_shown(outcome, now_ms);
+  const std::string context = context_text(
+      call, key, context_shown(outcome, field ? std::span(living) : std::span<const Sibling>()));
   ReplyWriter& reply = call.reply();
   reply.array(with_meta ? 3 : 2);
   reply.bulk(context);
@@ -163,8 +195,10 @@ void tell_versions(Call& call, Outcome& outcome) {
     return write_versions(call, slot.key, outcome, with_meta);
   }
   const auto collection = collection_of(outcome.state, call.now_ms());
-  if (collection && collection->type == kTypeList) {
-    return call.error(error_text::kWrongType);  // its elements have no names
+  const uint8_t type = collection ? collection->type : kTypeString;
+  const bool has_fields = type == kTypeHash || type == kTypeSet || type == kTypeSortedSet;
+  if (!has_fields && outcome.state.has_live_sibling(call.now_ms())) {
+    return call.error(error_text::kWrongType);
   }
   const size_t key_size = slot.key.size() - static_cast<size_t>(slot.number);
   const std::string_view both = slot.key;
@@ -191,6 +225,7 @@ class ReadMany final : public Gather {
   void prepare(size_t, Operation* operation) override {
     operation->kind = OpKind::kRead;
     operation->flags = op_flag::kWantState;
+    operation->value = Value::borrowed(part_);
   }
   bool takes_errors() const override { return true; }
   void take(Call&, size_t part, Outcome& outcome) override {
@@ -206,6 +241,7 @@ class ReadMany final : public Gather {
     }
   }
 
+  const std::string part_ = part_wanted(std::nullopt);
   std::vector<Answer> answers_;
 };
 
@@ -330,6 +366,8 @@ void run_dget(Call& call) {
   }
   Operation operation = call.operation(options->local ? OpKind::kReadLocal : OpKind::kRead);
   operation.flags = op_flag::kWantState;
+  const std::string part = part_wanted(options->field);
+  operation.value = Value::borrowed(part);
   if (!options->local) {
     operation.quorum = options->quorum;
   }

@@ -9,7 +9,6 @@ from harness.cluster import Cluster, redis_cli
 from harness.wait import wait_until
 
 LENGTH = 5000
-PUSHES = 3000
 HEALED_WITHIN_S = 60
 
 
@@ -32,12 +31,62 @@ class LargeCollectionsTest(unittest.TestCase):
         """Its lists, sets and hashes are one key each, and all its requests go there."""
         for size, directives in ((3, {}), (1, {"storage-engine": "memory"})):
             cluster = self.start(size, directives)
-            done = subprocess.run(["redis-benchmark", "-p", str(cluster.ports[0]), "-n", "6000", "-q"],
-                                  text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, timeout=300)
-            self.assertEqual(done.returncode, 0, done.stdout)
-            self.assertNotRegex(done.stdout, "(?i)error|warning")
-            self.assertIn("LRANGE_600", done.stdout)
+            wait_until(lambda: all(len(line.split()) > 8 for port in cluster.ports
+                                   for line in redis_cli(port, "CLUSTER", "NODES").splitlines()),
+                       30, "every node has slots")
+            # It refuses a cluster of one node by itself.
+            for options in ([], ["-P", "16"], ["--threads", "2"], *([["--cluster"]] if size > 1 else [])):
+                with self.subTest(size=size, options=options):
+                    done = subprocess.run(["redis-benchmark", "-p", str(cluster.ports[0]), "-n", "1500", "-q", *options],
+                                          text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                          stderr=subprocess.STDOUT, timeout=300)
+                    self.assertEqual(done.returncode, 0, done.stdout)
+                    self.assertNotRegex(done.stdout, "(?i)error|warning")
+                    self.assertRegex(done.stdout, "MSET.*requests per second")
+
+    def test_both_sides_of_a_cut_go_on(self):
+        """Nodes that are halted hear nothing of the others: first some, then those that were left."""
+        cluster = self.start(5)
+        keys = range(6)
+        names = [str(number) for number in range(300)]
+        for key in keys:
+            self.client(cluster.nodes[0]).hset(f"hash:{key}", mapping=dict.fromkeys(names, "old"))
+            self.client(cluster.nodes[0]).rpush(f"list:{key}", *names)
+        for name, side, others in (("first", cluster.nodes[:3], cluster.nodes[3:]),
+                                   ("second", cluster.nodes[3:], cluster.nodes[:3])):
+            for node in others:
+                node.pause()
+            for node in side:
+                node.resume()
+            wait_until(lambda: all(f"members_up:{len(side)}" in redis_cli(node.port, "INFO", "kindred")
+                                   for node in side), 30, f"the {name} side is by itself")
+            client = self.client(side[0])
+            for key in keys:
+                client.hset(f"hash:{key}", name, "new")
+                client.execute_command("DPUT", f"hash:{key}", "", name, "FIELD", "both")
+                client.rpush(f"list:{key}", name)
+                if name == "first":  # it has an owner of every key
+                    self.assertEqual(client.hdel(f"hash:{key}", "0"), 1)
+        for node in cluster.nodes:
+            node.resume()
+        cluster.settle()
+        fields = {*names[1:], "first", "second", "both"}
+        for key in keys:
+            wait_until(lambda: set(client.hkeys(f"hash:{key}")) == fields
+                       and client.lrange(f"list:{key}", 0, -1) == [*names, "first", "second"]
+                       and client.execute_command("DGET", f"hash:{key}", "FIELD", "both")[1] == ["first", "second"],
+                       HEALED_WITHIN_S, f"keys {key} have what both sides did")
+
+    def test_a_long_queue_in_transactions(self):
+        client = self.client(self.start(3).nodes[0])
+        client.rpush("{q}", *range(LENGTH))
+        transaction = client.pipeline()
+        for _ in range(200):
+            transaction.lmove("{q}", "{q}:working")
+        transaction.rpush("{q}", "last").ltrim("{q}", 1, -1).llen("{q}")
+        self.assertEqual(transaction.execute(), [*map(str, range(200)), LENGTH - 199, True, LENGTH - 200])
+        self.assertEqual(client.lmove("{q}", "elsewhere"), "201")
+        self.assertEqual(client.lrange("{q}", 0, -1), [*map(str, range(202, LENGTH)), "last"])
 
     def test_what_was_pushed_outlives_nodes(self):
         """Each node is killed once while jobs are pushed at the others."""

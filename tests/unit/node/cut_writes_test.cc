@@ -32,6 +32,8 @@ TEST(CutWrites, TakeWhatNeedsNothingThatIsThere) {
   const std::string score = score_bytes(1);
   EXPECT_TRUE(goes_on(kTypeHash, What::kPut, {"f", "1"}));
   EXPECT_TRUE(goes_on(kTypeHash, What::kRemove, {"f"}));
+  EXPECT_TRUE(goes_on(kTypeString, What::kPutVersion, {"f", "1"}));
+  EXPECT_TRUE(goes_on(kTypeString, What::kRemoveVersion, {"f"}));
   EXPECT_TRUE(goes_on(kTypeSet, What::kPut, {"m"}));
   EXPECT_TRUE(goes_on(kTypeSet, What::kRemove, {"m"}));
   EXPECT_TRUE(goes_on(kTypeSortedSet, What::kAddScored, {score, "m"}));
@@ -48,7 +50,7 @@ TEST(CutWrites, LeaveWhatLooksFirstToThoseWhoSeeAQuorum) {
   EXPECT_FALSE(goes_on(kTypeSortedSet, What::kRemove, {"m"}));
   EXPECT_FALSE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kIfListExists));
   for (const What what :
-       {What::kPop, What::kSetAt, What::kInsertAt, What::kRemoveEqual, What::kTrim}) {
+       {What::kPop, What::kSetAt, What::kInsertAt, What::kRemoveEqual, What::kTrim, What::kLend}) {
     EXPECT_FALSE(goes_on(kTypeList, what, {"e", "f"}));
   }
   for (const uint64_t option :

@@ -5,6 +5,7 @@
 
 #include "replication/types/element_request.h"
 #include "replication/types/elements.h"
+#include "replication/types/transaction.h"
 #include "tests/unit/node/node.h"
 
 // Of a collection of many elements what changes is sent and stored, and no more.
@@ -35,6 +36,15 @@ Operation put(const std::string& name, std::string* bytes) {
   request.arguments = {name};
   *bytes = encode_request(request);
   return Node::modify(Modification::kElements, 0, *bytes);
+}
+
+Operation count_members() {
+  ElementRequest request;
+  request.type = kTypeSet;
+  request.what = ElementRequest::What::kCount;
+  Operation operation = Node::operation(OpKind::kRead, encode_request(request));
+  operation.flags = op_flag::kWantAnswer;
+  return operation;
 }
 
 class LargeCollection : public ::testing::Test {
@@ -135,6 +145,80 @@ TEST_F(LargeCollection, WhatCannotWaitIsAskedForAsAWhole) {
   node_.answer(node_.ports.take<Fetch>().at(0), State{}, FetchStatus::kFailed);
   EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kBehind);
   EXPECT_EQ(node_.ports.held("k"), state_);
+}
+
+TEST_F(LargeCollection, WhatItsSenderHasNoMoreIsNotAskedForAgain) {
+  const Dot dot{stamp_ms_from(node_.now, 0), kWriter};
+  receive_change(dot, "new", dot.stamp);
+  node_.answer(node_.ports.take<Fetch>().at(0), State{});
+  EXPECT_TRUE(node_.ports.take<Fetch>().empty());
+  EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kBehind);
+}
+
+TEST_F(LargeCollection, ARemovalHoldsAtACopyThatMissedAnotherWritersVersion) {
+  receive_change({stamp_ms_from(node_.now, -10), kWriter}, "e0", 1);
+  State ahead = node_.ports.held("k");
+  ahead.siblings.erase(ahead.siblings.begin());  // the version that it replaced
+  Node node;
+  node.ports.hold("k", ahead);
+  ElementRequest request;
+  request.type = kTypeSet;
+  request.what = ElementRequest::What::kRemove;
+  request.arguments = {"e0"};
+  node.submit(Node::modify(Modification::kElements, 0, encode_request(request)));
+  node.answer_look(node.ports.take<Look>().at(0), {state_});
+  const State there = merge(state_, node.state_in(node.ports.take<LookedWrite>().at(0)));
+  EXPECT_FALSE(Elements(there, kTypeSet, node.now.cluster_ms).find("e0").has_value());
+}
+
+TEST_F(LargeCollection, WhatIsOnlyReadIsLoadedOnce) {
+  for (int i = 0; i < 2; ++i) {
+    token_ = node_.submit(count_members());
+    node_.answer(node_.ports.take<Fetch>().at(0), state_);
+    EXPECT_EQ(node_.outcome(token_).integer, int64_t{kElements});
+    node_.ports.load_status = LoadStatus::kPending;
+  }
+}
+
+TEST_F(LargeCollection, WhatOthersOnlyReadIsLoadedOnce) {
+  Fetch fetch;
+  fetch.id = 6;
+  fetch.epoch = node_.epoch();
+  fetch.key = Node::key("k");
+  for (int i = 0; i < 2; ++i) {
+    node_.shard().receive(2, fetch, node_.now);
+    EXPECT_EQ(node_.ports.take<FetchReply>().at(0).as<FetchReply>()->digest, digest(state_));
+    node_.ports.load_status = LoadStatus::kPending;
+  }
+}
+
+TEST_F(LargeCollection, AReadDoesNotShowWhatWasSentBehindIt) {
+  node_.ack_looked(write_sent("new"));
+  token_ = node_.submit(count_members());
+  node_.submit(Node::set("text"));
+  while (!node_.replied(token_)) {
+    node_.answer(node_.ports.take<Fetch>().at(0), node_.ports.held("k"));
+  }
+  EXPECT_EQ(node_.outcome(token_).code, OutcomeCode::kOk);
+  EXPECT_EQ(node_.outcome(token_).integer, int64_t{kElements + 1});
+}
+
+TEST_F(LargeCollection, ItIsNotLoadedAgainWithAnotherKey) {
+  node_.ack_looked(write_sent("new"));
+  node_.ports.load_status = LoadStatus::kPending;
+  TransactionProgram program;
+  program.keys = {{Node::key("k")}, {Node::key("other")}};
+  node_.submit(Node::modify(Modification::kTransaction, 0, encode_program(program)));
+  EXPECT_EQ(node_.ports.loads.at(0).key.key, "other");
+}
+
+TEST_F(LargeCollection, AnIdleCopyAsksForTheTickThatBoundsItsMemory) {
+  node_.pass_ms(100);
+  ASSERT_FALSE(node_.shard().needs_tick());
+  receive_change({stamp_ms_from(node_.now, 0), kWriter}, "new", 1);
+  EXPECT_TRUE(node_.shard().needs_tick());
+  node_.pass_ms(100);
+  EXPECT_FALSE(node_.shard().needs_tick());
 }
 
 TEST_F(LargeCollection, AStoreThatFailsIsNotSeen) {

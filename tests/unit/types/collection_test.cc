@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <random>
 #include <set>
 
@@ -53,6 +54,25 @@ class Twins {
     return true;
   }
 
+  /// The same for requests that share a part, as a transaction.
+  [[nodiscard]] bool write(const TransactionProgram& program) {
+    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampStep * 64, kActor};
+    Excerpt excerpt(collection_);
+    const bool has_part = excerpt.add(program, 0);
+    State part = has_part ? excerpt.state() : state_;
+    std::vector<Dot> read;
+    for (const Sibling& sibling : part.siblings) {
+      read.push_back(sibling.dot);
+    }
+    const auto of_part = run(program, has_part ? excerpt.beside() : Beside{}, dot, &part);
+    EXPECT_EQ(of_part, run(program, Beside{}, dot, &state_));
+    if (part.context.covers(dot)) {
+      collection_.join(change_of(read, part, dot));
+      collection_.raise(dot.actor, dot.stamp);
+    }
+    return has_part;
+  }
+
   [[nodiscard]] bool read(const std::string& question) {
     const auto answer = read_collection(collection_, op_flag::kWantAnswer, question, kNowMs);
     if (!answer) {
@@ -90,6 +110,25 @@ class Twins {
       state->own();
     }
     return outcome;
+  }
+
+  /// What each action answered.
+  static std::vector<std::string> run(const TransactionProgram& program, const Beside& beside,
+                                      const Dot& dot, State* state) {
+    const TransactionInput input{state, nullptr, 0, beside};
+    TransactionResult result = run_program(program, {&input, 1}, kNowMs, MutationLimits{});
+    std::vector<Outcome> outcomes;
+    EXPECT_TRUE(decode_action_outcomes(result.outcome.value.bytes(), &outcomes));
+    if (result.writes.front().effect == Mutation::Effect::kElements) {
+      apply_elements(*state, dot, std::move(result.writes.front().elements));
+    }
+    std::vector<std::string> answers;
+    for (const Outcome& outcome : outcomes) {
+      EXPECT_NE(outcome.code, OutcomeCode::kStorageFailed);
+      answers.push_back(std::to_string(outcome.integer) + (outcome.applied ? "+" : "-") +
+                        std::string(outcome.value.bytes()));
+    }
+    return answers;
   }
 
   State state_;
@@ -203,6 +242,18 @@ class RandomRequests {
     }
   }
 
+  /// Beside the others: what queues do, and reads that a transaction may have.
+  std::string action(const Collection& all) {
+    if (below(8) == 0) {
+      return bytes_of(type_, type_ == kTypeList && below(2) == 0 ? What::kListEnd : What::kCount,
+                      {}, 0, below(2));
+    }
+    if (type_ == kTypeList && below(2) == 0) {
+      return of_list(all);
+    }
+    return type_ == kTypeStream && below(3) != 0 ? of_group() : write();
+  }
+
   std::string read() {
     const std::string name = this->name();
     const std::string other = this->name();
@@ -241,6 +292,38 @@ class RandomRequests {
  private:
   uint64_t below(uint64_t limit) { return random_() % limit; }
   std::string name() { return "e" + std::to_string(below(700)); }
+  std::string of_list(const Collection& all) {
+    const auto size = static_cast<int64_t>(all.count());
+    switch (below(5)) {
+      case 0: {
+        const int64_t first = static_cast<int64_t>(below(2)) - (below(2) == 0 ? size : 0);
+        const int64_t last = (below(2) == 0 ? size : 0) - 1 - static_cast<int64_t>(below(2));
+        return bytes_of(type_, What::kTrim, {}, first, static_cast<uint64_t>(last));
+      }
+      case 1:
+        if (!all.lent().empty()) {
+          return bytes_of(type_, What::kPop, {place_of(*all.lent().front())}, 1);
+        }
+        [[fallthrough]];
+      default:
+        return bytes_of(type_, What::kPush, {name()}, 0, below(2));
+    }
+  }
+  std::string of_group() {
+    const std::string group = "g" + std::to_string(below(2));
+    const StreamId id{below(2) == 0 ? below(140) : 1000 + writes_ - below(3), below(4)};
+    switch (below(32)) {
+      case 0:
+        return bytes_of(type_, What::kCreateGroup, {"k", group, kindred::bytes_of(StreamId{})}, -1);
+      case 1:
+        return bytes_of(type_, What::kSetGroupId, {"k", group, kindred::bytes_of(id)}, -1);
+      default:
+        return below(3) == 0
+                   ? bytes_of(type_, What::kAcknowledge, {"k", group, kindred::bytes_of(id)})
+                   : bytes_of(type_, What::kReadGroup, {"k", group, "c" + std::to_string(below(3))},
+                              static_cast<int64_t>(below(30) == 0 ? 0 : 1 + below(3)));
+    }
+  }
   std::string range(uint64_t width) {
     SortedRange range;
     range.is_reversed = below(2) == 0;
@@ -281,6 +364,35 @@ TEST_P(OfType, DoesWhatTheStateDoes) {
     }
     twins.compare();
     EXPECT_GT(done, 700U);  // of 800: hardly any takes the whole state
+  }
+}
+
+TEST_P(OfType, RequestsThatShareAPartDoWhatTheyDoOnAll) {
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    Twins twins(with_elements(GetParam(), 400));
+    RandomRequests requests(GetParam(), seed);
+    size_t done = 0;
+    for (uint64_t i = 0; i < 200 && !HasFailure(); ++i) {
+      if (GetParam() == kTypeList && i % 5 == 0) {  // for a while, or so that it is back at once
+        const std::string lend = bytes_of(kTypeList, What::kLend, {}, i % 3 == 0 ? 0 : 100, i % 2);
+        EXPECT_TRUE(twins.write(write_of(lend)));
+      }
+      std::deque<std::string> bytes;
+      TransactionProgram program;
+      program.keys.emplace_back();
+      while (program.actions.size() <= i % 6) {
+        Operation operation = write_of(bytes.emplace_back(requests.action(twins.collection())));
+        if (ElementRequest request; decode_request(bytes.back(), &request) && !request.writes()) {
+          operation.kind = OpKind::kRead;
+          operation.modification = Modification::kNone;
+          operation.flags = op_flag::kWantAnswer;
+        }
+        program.actions.push_back({0, operation});
+      }
+      done += twins.write(program) ? 1 : 0;
+      EXPECT_TRUE(twins.collection().whole() == twins.state()) << seed << " " << i;
+    }
+    EXPECT_GT(done, 90U);
   }
 }
 
@@ -327,6 +439,17 @@ TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
   EXPECT_TRUE(twins.write(write_of(put)));
   twins.compare();
   EXPECT_TRUE(twins.collection().is_plain());
+}
+
+TEST(Collection, TellsTheVersionsOfAFieldWithoutTheRest) {
+  const Collection collection(with_elements(kTypeHash, 300));
+  const auto part = read_collection(collection, op_flag::kWantState,
+                                    bytes_of(kTypeHash, What::kFind, {"e7"}), kNowMs);
+  ASSERT_TRUE(part.has_value());
+  EXPECT_EQ(part->integer, 300);
+  ASSERT_EQ(part->state.siblings.size(), 2U);
+  EXPECT_EQ(element_of(part->state.siblings.front()).name, "e7");
+  EXPECT_FALSE(read_collection(collection, op_flag::kWantState, "", kNowMs).has_value());
 }
 
 TEST(Collection, SuitsOneTypeAlone) {

@@ -1,0 +1,139 @@
+// The part of a long stream that requests need.
+#include <algorithm>
+
+#include "replication/types/elements.h"
+#include "replication/types/excerpt.h"
+#include "replication/types/stream_requests.h"
+
+namespace kindred {
+
+namespace {
+
+using What = ElementRequest::What;
+
+}  // namespace
+
+/// Its figures in any case: they say that it is there, and go with each write.
+bool Excerpt::add_of_stream(const ElementRequest& request) {
+  const auto& arguments = request.arguments;
+  add_name(figures_name());
+  switch (request.what) {
+    case What::kCount:
+      return true;
+    case What::kAddEntry:
+      return arguments.size() == 3 && add_trimmed(arguments[1], /*adds_entry=*/true);
+    case What::kTrimEntries:
+      return arguments.size() == 1 && add_trimmed(arguments.front(), /*adds_entry=*/false);
+    case What::kRemoveEntries:
+      for (const std::string_view id : arguments) {
+        add_name(entry_name(id_from(id).value_or(StreamId{})));
+      }
+      return is_shared_with(Kind::kNamed);
+    case What::kExistence:
+      for (const std::string_view group : arguments) {
+        add_name(group_name(group));
+      }
+      return is_shared_with(Kind::kNamed);
+    case What::kEntries:
+      return add_entries(request);
+    case What::kReadGroup:
+      return arguments.size() == 3 && add_undelivered(request);
+    case What::kAcknowledge:
+      if (arguments.size() < 2) {
+        return false;
+      }
+      add_name(group_name(arguments[1]));
+      for (size_t i = 2; i < arguments.size(); ++i) {
+        add_name(pending_name(arguments[1], id_from(arguments[i]).value_or(StreamId{})));
+      }
+      return true;
+    default:
+      return false;
+  }
+}
+
+/// The lowest entries, as many as may go, and the one behind them.
+bool Excerpt::add_trimmed(std::string_view trim, bool adds_entry) {
+  StreamTrim what;
+  if (!decode(trim, &what)) {
+    return false;
+  }
+  const size_t size = all_.by_place().size();
+  added_ += adds_entry ? 1 : 0;
+  size_t gone = 0;
+  if (what.by == StreamTrim::By::kLength && size + added_ > what.length) {
+    gone = size + added_ - static_cast<size_t>(what.length);
+  } else if (what.by == StreamTrim::By::kId) {
+    gone = rank_of(what.id, /*is_behind=*/false);
+  }
+  if (gone > size / kPartMax || !is_shared_with(Kind::kByRank)) {
+    return false;
+  }
+  first_ = std::max(first_, gone + 1);
+  return true;
+}
+
+bool Excerpt::add_entries(const ElementRequest& request) {
+  const auto from = request.arguments.empty() ? std::nullopt : id_from(request.arguments.front());
+  const auto to = request.arguments.size() != 2 ? std::nullopt : id_from(request.arguments[1]);
+  if (!from || !to || request.integer < 0 || !is_shared_with(Kind::kNamed)) {
+    return false;
+  }
+  size_t rank = rank_of(*from, /*is_behind=*/false);
+  size_t end = std::max(rank, rank_of(*to, /*is_behind=*/true));
+  if (const auto wanted = static_cast<size_t>(request.integer); wanted > 0 && wanted < end - rank) {
+    const bool is_reversed = (request.cursor & stream_flag::kReversed) != 0;
+    rank = is_reversed ? end - wanted : rank;
+    end = rank + wanted;
+  }
+  if (end - rank > all_.size() / 2) {
+    return false;
+  }
+  if (rank < end) {
+    all_.by_place().visit(rank, [&](const Sibling& entry) {
+      named_.push_back(&entry);
+      return ++rank < end;
+    });
+  }
+  return true;
+}
+
+/// XREADGROUP of new entries: those behind what the group has read, and what was trimmed, by then.
+bool Excerpt::add_undelivered(const ElementRequest& request) {
+  if (!is_shared_with(Kind::kByRank)) {
+    return false;
+  }
+  const std::string_view name = request.arguments[1];
+  const Sibling* group = nullptr;
+  all_.visit_versions(group_name(name), [&group](const Sibling& version) { group = &version; });
+  if (group == nullptr) {
+    return true;
+  }
+  named_.push_back(group);
+  add_name(consumer_name(name, request.arguments[2]));
+  first_ = std::max<size_t>(first_, 1);  // a group counts what it has read from the first entry
+  const size_t size = all_.by_place().size();
+  const size_t wanted = request.integer <= 0 ? size : static_cast<size_t>(request.integer);
+  const size_t delivered = rank_of(last_delivered(element_of(*group)), /*is_behind=*/true);
+  size_t& rank = read_until_.try_emplace(group, delivered).first->second;
+  const size_t end = std::min(size, std::max(rank, first_) + wanted);
+  if (end - rank > size / 2) {
+    return false;
+  }
+  all_.by_place().visit(rank, [&](const Sibling& entry) {
+    named_.push_back(&entry);
+    // It is pending already where the group was set back.
+    add_name(pending_name(name, entry_id(element_of(entry)).value_or(StreamId{})));
+    return ++rank < end;
+  });
+  return true;
+}
+
+size_t Excerpt::rank_of(const StreamId& id, bool is_behind) const {
+  return all_.by_place().count_before([&](uint64_t, const Sibling& entry) {
+    const auto its = entry_id(element_of(entry));
+    return is_behind ? its <= id : its < id;
+  });
+}
+
+}  // namespace kindred
