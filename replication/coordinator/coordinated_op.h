@@ -30,6 +30,15 @@ struct Origin {
   bool passed_on() const { return passer != 0; }
 };
 
+/// A write whose turn has come (CutQueues), and the requests that were computed with it.
+struct CutTurn {
+  struct Sharer {
+    Origin origin;
+    Outcome outcome;  // if the write comes through
+  };
+  std::vector<Sharer> sharers;
+};
+
 /// A quorum read under way (Reads).
 struct ReadState {
   enum class Phase : uint8_t {
@@ -143,6 +152,7 @@ struct CoordinatedOp {
     kElsewhere,  // waits for another node's outcome
     kDelayed,    // nothing is done yet: to be placed again once the epochs may agree
     kModifying,  // a read-modify-write: waits for its batch, or is part of it
+    kQueued,     // nothing is done yet: waits for its turn, as owners are missing
     kReading,
     kWriting,
   };
@@ -173,6 +183,8 @@ struct CoordinatedOp {
   bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in
   boost::container::small_vector<uint64_t, 1> modified;  // hashes of its keys, while it waits
   ModifyBatch* batch = nullptr;                          // that it is part of
+
+  std::shared_ptr<CutTurn> turn;  // until it is answered
 
   ReadState read;
   WriteState write;
@@ -218,6 +230,7 @@ struct CoordinatedOp {
     if (write.home_record.capacity() >= kLargeValueBytes) {
       std::string().swap(write.home_record);
     }
+    turn.reset();
     read.answer.reset();
     if (read.merged.siblings.capacity() > kManyElements) [[unlikely]] {
       read.merged.clear();

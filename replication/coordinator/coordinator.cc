@@ -212,6 +212,7 @@ void Coordinator::on_new_cluster(Now now) {
     }
   }
   batches_.on_new_cluster(now);
+  cut_writes_.queues().place_again(now);
 }
 
 /// Goes on under the partition's epoch of now. Answers of the epoch before count no more: they came
@@ -239,6 +240,9 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   if (op.quorum.error != RuleError::kNone) {
     return fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
                 core_.copies_of(op.key.partition()), now);
+  }
+  if (op.stage == Stage::kQueued) {
+    return;  // its queue places it again
   }
   if (op.stage == Stage::kDelayed) {
     return placing_.place(op, op.operation, now);
@@ -291,6 +295,7 @@ void Coordinator::tick(Now now) {
   core_.silent.expire(now);
   batches_.tick(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
+  cut_writes_.queues().tick(now);
 }
 
 void Coordinator::on_due(uint64_t id, Now now) {
@@ -320,6 +325,8 @@ void Coordinator::on_due(uint64_t id, Now now) {
       return writes_.on_due(*op, now);
     case Stage::kModifying:
       return fail(*op, OutcomeCode::kNoQuorumRead, op->quorum.modify_read, 0, now);
+    case Stage::kQueued:
+      return fail(*op, OutcomeCode::kOverloaded, 0, 0, now);
   }
 }
 
@@ -336,6 +343,7 @@ void Coordinator::on_wait(CoordinatedOp& op, Now now) {
     case Stage::kWriting:
       return writes_.on_wait(op, now);
     case Stage::kModifying:
+    case Stage::kQueued:
       return;
   }
 }

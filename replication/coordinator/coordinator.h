@@ -36,13 +36,14 @@ class Coordinator : private RequestRunner {
   }
   void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
   ModifyBatches& batches() { return batches_; }
+  void on_peer_up(Now now) { cut_writes_.queues().place_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Owners changed: what waits for replicas begins again, under the new epoch's rules.
   void on_new_cluster(Now now);
   /// Keys may be of other partitions than before. Comes before on_new_cluster().
   void on_new_partitions();
   void tick(Now now);
-  bool idle() const { return requests_.size() == 0 && batches_.idle(); }
+  bool idle() const { return requests_.size() == 0 && batches_.idle() && cut_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
   /// Who asked for what goes by this id; null where nothing does any more. Good until the next
   /// step.

@@ -39,7 +39,19 @@ bool only_removes(const Operation& operation) {
           (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
 }
 
+/// Whether it can be one write with others, under their quorum and their dot.
+bool shares_turns(const CoordinatedOp& op) {
+  const auto write = element_write_of(op.operation);
+  return op.spec.as_configured() && !(write && write->goes_alone());
+}
+
 }  // namespace
+
+CutWrites::CutWrites(ShardCore& core, const Parts& parts)
+    : core_(core),
+      parts_(parts),
+      queues_(parts.requests, parts.placing,
+              [this](CoordinatedOp& op, Now now) { start(op, now); }) {}
 
 bool CutWrites::goes_on_in_cuts(const Operation& operation) {
   if (operation.kind != OpKind::kModify) {
@@ -58,6 +70,40 @@ bool CutWrites::goes_on_in_cuts(const Operation& operation) {
 }
 
 void CutWrites::begin(CoordinatedOp& op, Now now) {
+  const bool takes_turns = op.turn == nullptr && (queues_.has(op) || may_be_large(op));
+  return takes_turns ? queues_.add(op, now) : start(op, now);
+}
+
+bool CutWrites::may_be_large(CoordinatedOp& op) {
+  if (op.operation.modification != Modification::kElements) {
+    return false;
+  }
+  State state;
+  return core_.large_keys.find(op.key.ref()) != nullptr ||
+         parts_.own.try_load(op, &state) == LoadStatus::kPending ||
+         state.siblings.size() >= core_.config.large_elements_min;
+}
+
+/// Computes those that waited behind `op`, which answers for them from now on.
+void CutWrites::run_sharers(CoordinatedOp& op, const State& state, Workspace& workspace) {
+  constexpr size_t kLookedAtMax = size_t{8} << 20;  // elements: each request goes through all
+  const auto is_string = [](const Sibling& sibling) { return sibling.type == kTypeString; };
+  if (!shares_turns(op) || std::any_of(state.siblings.begin(), state.siblings.end(), is_string)) {
+    return;
+  }
+  const bool has_read = op.home == 0 || !adds(op.operation);
+  for (size_t looked_at = 0; looked_at < kLookedAtMax;
+       looked_at += workspace.copied_bytes() / sizeof(Sibling)) {
+    CoordinatedOp* next = queues_.behind(op);
+    if (next == nullptr || !shares_turns(*next) || !(has_read || adds(next->operation))) {
+      return;
+    }
+    op.turn->sharers.push_back({next->origin, workspace.run(next->operation, MutationLimits{})});
+    parts_.requests.free(*next);
+  }
+}
+
+void CutWrites::start(CoordinatedOp& op, Now now) {
   if (!parts_.quorums.writers_are_up(op, now)) {
     return;
   }
@@ -102,6 +148,9 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
                         keyspace == nullptr ? 0 : keyspace->ttl_ms, Sight::kPart);
     Outcome outcome =
         workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
+    if (op.turn != nullptr && outcome.code == OutcomeCode::kOk) {
+      run_sharers(op, state, workspace);
+    }
     mutation = workspace.result();
     mutation.outcome = std::move(outcome);
   } else {

@@ -1,12 +1,14 @@
 #pragma once
 
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/cut_queues.h"
 #include "replication/coordinator/own_state.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/reads.h"
 #include "replication/coordinator/requests.h"
 #include "replication/coordinator/writes.h"
 #include "replication/core/shard_core.h"
+#include "replication/types/workspace.h"
 
 namespace kindred {
 
@@ -26,18 +28,24 @@ class CutWrites {
     Writes& writes;
     ReadRepairs& repairs;
   };
-  CutWrites(ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
+  CutWrites(ShardCore& core, const Parts& parts);
 
   [[nodiscard]] static bool goes_on_in_cuts(const Operation& operation);
   void begin(CoordinatedOp& op, Now now);
   /// Its quorum was read, perhaps from hints.
   void write_over_read(CoordinatedOp& op, Now now);
+  CutQueues& queues() { return queues_; }
+  bool idle() const { return queues_.idle(); }
 
  private:
+  bool may_be_large(CoordinatedOp& op);
+  void start(CoordinatedOp& op, Now now);
+  void run_sharers(CoordinatedOp& op, const State& state, Workspace& workspace);
   void apply(CoordinatedOp& op, const State& local, Now now);
 
   ShardCore& core_;
   const Parts parts_;
+  CutQueues queues_;
 };
 
 }  // namespace kindred

@@ -25,6 +25,18 @@ void Requests::answer(const Origin& origin, Outcome&& outcome) {
   core_.ports.send(origin.passer, reply);
 }
 
+void Requests::answer(const Origin& origin, CutTurn* turn, Outcome&& outcome) {
+  if (turn == nullptr) [[likely]] {
+    return answer(origin, std::move(outcome));
+  }
+  answer(origin, Outcome(outcome));
+  for (CutTurn::Sharer& sharer : turn->sharers) {
+    sharer.outcome.strict = outcome.strict;
+    sharer.outcome.dot = sharer.outcome.applied ? outcome.dot : Dot{};
+    answer(sharer.origin, Outcome(outcome.code == OutcomeCode::kOk ? sharer.outcome : outcome));
+  }
+}
+
 void Requests::refuse(const Origin& origin) {
   PassOnReply refusal;
   refusal.id = origin.passed_id;
@@ -37,8 +49,9 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
+  const auto turn = std::move(op.turn);
   table_.free(op);
-  answer(origin, std::move(outcome));
+  answer(origin, turn.get(), std::move(outcome));
 }
 
 Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen) {

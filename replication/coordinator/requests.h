@@ -37,6 +37,8 @@ class Requests {
   }
 
   void answer(const Origin& origin, Outcome&& outcome);
+  /// The same of a request that may have had a turn: those that shared it have its fate.
+  void answer(const Origin& origin, CutTurn* turn, Outcome&& outcome);
   /// To the node that passed it on: nothing was done, another may run it.
   void refuse(const Origin& origin);
   /// Frees the request and answers it.

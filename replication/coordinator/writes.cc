@@ -194,8 +194,9 @@ void Writes::finish(Op& op, Outcome&& outcome, Now now) {
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
+  const auto turn = std::move(op.turn);
   hints_.settle(op, now);
-  parts_.requests.answer(origin, std::move(outcome));
+  parts_.requests.answer(origin, turn.get(), std::move(outcome));
 }
 
 void Writes::on_stored(uint64_t id, bool ok, Now now) {

@@ -189,6 +189,7 @@ void Shard::set_alive(NodeId peer, bool alive, Now now) {
     waits_.on_peer_down(peer);
     look_replica_.late_writes().on_peer_down(peer);
   } else if (alive) {
+    coordinator_.on_peer_up(now);
     handoff_.on_peer_up(peer);
     if (core_.has_cluster()) {
       reaper_.look_again(now);

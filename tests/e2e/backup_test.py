@@ -49,6 +49,8 @@ class BackupTest(unittest.TestCase):
         write(client_of(nodes[0]), before)
         client_of(nodes[1]).execute_command("DPUT", "siblings", "", "one")
         client_of(nodes[1]).execute_command("DPUT", "siblings", "", "two")
+        client_of(nodes[0]).rpush("long", *before)
+        client_of(nodes[0]).lpop("long")
         client_of(nodes[0]).function_load(FUNCTION)
         rows = self.backup(nodes[2], "first")
         self.assertEqual([row["result"] for row in rows], ["complete"] * 3)
@@ -69,6 +71,7 @@ class BackupTest(unittest.TestCase):
                 self.assertEqual(read(client_of(node), list(before)), before)
                 self.assertEqual(sorted(client_of(node).execute_command("DGET", "siblings")[1]),
                                  [b"one", b"two"])
+                self.assertEqual(client_of(node).lrange("long", 0, -1), [key.encode() for key in before][1:])
                 wait_until(lambda at=node: client_of(at).function_list() != [], 10, "functions")
             if restart == 0:
                 write(client_of(nodes[0]), {"k0": b"since"})

@@ -243,5 +243,64 @@ TEST_F(LargeCollection, DeletedItGoesAsOneState) {
   EXPECT_EQ(node_.state_in(write).context.stamp_of(kWriter), state_.context.stamp_of(kWriter));
 }
 
+/// The other owners are down, and three members are added at once, one of them twice.
+class LargeCollectionInACut : public ::testing::Test {
+ protected:
+  LargeCollectionInACut() {
+    node_.ports.hold("k", many_elements(node_));
+    node_.shard().set_alive(2, false, node_.now);
+    node_.shard().set_alive(3, false, node_.now);
+    for (const char* name : {"a", "b", "c", "b"}) {
+      std::string bytes;
+      tokens_.push_back(node_.submit(put(name, &bytes)));
+    }
+  }
+
+  static ShardConfig sloppy() {
+    ShardConfig config = Node::default_config();
+    config.quorum.is_sloppy = true;
+    return config;
+  }
+
+  /// The fallback is read once, and answers the write so.
+  void serve_turn(AckStatus status) {
+    const std::vector<Sent> asked = node_.ports.take<Fetch>();
+    ASSERT_EQ(asked.size(), 1U);
+    node_.answer(asked.front(), State{}, FetchStatus::kNoHint);
+    EXPECT_FALSE(node_.replied(tokens_.back()));
+    for (const Sent& hint : node_.ports.take<Replicate>()) {
+      node_.ack(hint, status);
+    }
+    node_.pass_ms(Shard::kTickMs);
+  }
+
+  Node node_{{1, 2, 3}, sloppy()};
+  std::vector<ClientToken> tokens_;
+};
+
+TEST_F(LargeCollectionInACut, WritesThatWaitedLeaveAsOne) {
+  serve_turn(AckStatus::kStored);
+  serve_turn(AckStatus::kStored);
+  for (const ClientToken token : tokens_) {
+    EXPECT_EQ(node_.outcome(token).code, OutcomeCode::kOk);
+    EXPECT_EQ(node_.outcome(token).integer, token == tokens_.back() ? 0 : 1);
+  }
+  EXPECT_EQ(node_.ports.held("k").siblings.size(), kElements + 3);
+}
+
+TEST_F(LargeCollectionInACut, TheyHaveOneFate) {
+  serve_turn(AckStatus::kStored);
+  serve_turn(AckStatus::kFailed);
+  node_.pass_ms(2000);
+  for (size_t i = 1; i < tokens_.size(); ++i) {
+    EXPECT_EQ(node_.outcome(tokens_[i]).code, OutcomeCode::kNoQuorumWrite);
+  }
+}
+
+TEST_F(LargeCollectionInACut, TheyWaitNoLongerOnceAnOwnerIsBack) {
+  node_.shard().set_alive(2, true, node_.now);
+  EXPECT_EQ(node_.ports.take<Look>().size(), 1U);
+}
+
 }  // namespace
 }  // namespace kindred

@@ -1,0 +1,68 @@
+#include "replication/coordinator/cut_queues.h"
+
+#include <iterator>
+
+namespace kindred {
+
+void CutQueues::add(CoordinatedOp& op, Now now) {
+  Queue& queue = queues_[op.key.hash()];
+  op.stage = CoordinatedOp::Stage::kQueued;
+  queue.waiting.push_back(op.id);
+  if (queue.waiting.size() == 1 && !queue.is_being_placed) {
+    start_next(queue, now);
+  }
+}
+
+CoordinatedOp* CutQueues::behind(const CoordinatedOp& op) {
+  if (op.turn == nullptr) {
+    return nullptr;
+  }
+  Queue& queue = queues_.at(op.key.hash());
+  for (; queue.before_turn > 0; --queue.before_turn, queue.waiting.pop_front()) {
+    if (CoordinatedOp* next = requests_.find(queue.waiting.front()); next != nullptr) {
+      return next->key.ref().key == op.key.ref().key ? next : nullptr;
+    }
+  }
+  return nullptr;
+}
+
+void CutQueues::start_next(Queue& queue, Now now) {
+  while (queue.turn.expired() && !queue.waiting.empty()) {
+    CoordinatedOp* op = requests_.find(queue.waiting.front());
+    queue.waiting.pop_front();
+    queue.before_turn = queue.waiting.size();
+    if (op != nullptr) {
+      op->turn = std::make_shared<CutTurn>();
+      queue.turn = op->turn;
+      return start_(*op, now);
+    }
+  }
+}
+
+/// Those that still lack owners come back, in their order.
+void CutQueues::place_again(Queue& queue, Now now) {
+  queue.is_being_placed = true;
+  queue.before_turn = 0;
+  for (const uint64_t id : std::exchange(queue.waiting, {})) {
+    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
+      placing_.place_again(*op, now);
+    }
+  }
+  queue.is_being_placed = false;
+}
+
+void CutQueues::place_again(Now now) {
+  for (auto& [hash, queue] : queues_) {
+    place_again(queue, now);
+  }
+}
+
+void CutQueues::tick(Now now) {
+  for (auto place = queues_.begin(); place != queues_.end();) {
+    Queue& queue = place->second;
+    start_next(queue, now);
+    place = queue.turn.expired() && queue.waiting.empty() ? queues_.erase(place) : std::next(place);
+  }
+}
+
+}  // namespace kindred
