@@ -293,6 +293,7 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
 
 void Coordinator::tick(Now now) {
   core_.silent.expire(now);
+  placing_.tick(now);
   batches_.tick(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
   cut_writes_.queues().tick(now);

@@ -9,6 +9,9 @@ namespace kindred {
 
 namespace {
 
+/// For so long a silent owner is taken to be busy with a key.
+constexpr uint64_t kBusyUs = 500'000;
+
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
 }
@@ -59,6 +62,23 @@ bool Placing::is_of_large(const CoordinatedOp& op) const {
   return (asks_others || writes) && core_.large_keys.find(op.key.ref()) != nullptr;
 }
 
+/// A long batch of one key looks like silence. Writes that went elsewhere then would overtake it,
+/// and outrun it: so they follow it for a while.
+bool Placing::is_avoided(const CoordinatedOp& op, NodeId node) const {
+  if (!core_.silent.contains(node)) [[likely]] {
+    return false;
+  }
+  const auto busy = busy_.find(op.key.hash());
+  return op.kind != OpKind::kModify || busy == busy_.end() || busy->second.node != node ||
+         op.started_us >= busy->second.since_us + kBusyUs;
+}
+
+void Placing::tick(Now now) {
+  // Not before those that followed have lost their patience, or it would begin anew.
+  std::erase_if(
+      busy_, [now](const auto& one) { return now.mono_us >= one.second.since_us + 2 * kBusyUs; });
+}
+
 /// Any owner may run a read-modify-write; but those that meet at one node share a batch, and don't
 /// outrun each other. So all go to the first owner that is well.
 bool Placing::is_first_choice(const CoordinatedOp& op) const {
@@ -66,7 +86,7 @@ bool Placing::is_first_choice(const CoordinatedOp& op) const {
     if (node == core_.self) {
       return true;
     }
-    if (core_.is_up(node) && !core_.silent.contains(node) && !has_tried(op, node)) {
+    if (core_.is_up(node) && !is_avoided(op, node) && !has_tried(op, node)) {
       return false;
     }
   }
@@ -83,7 +103,7 @@ NodeId Placing::next_candidate(const CoordinatedOp& op) const {
         (needs_old && core_.skills_of(node).looks)) {
       continue;
     }
-    if (!core_.silent.contains(node)) {
+    if (!is_avoided(op, node)) {
       return node;
     }
     silent = silent != 0 ? silent : node;
@@ -228,6 +248,9 @@ void Placing::lose_patience(CoordinatedOp& op, Now now) {
     return;  // the node asked before it had refused
   }
   core_.silent.add(op.tried.back(), now);
+  if (op.operation.modification == Modification::kElements) {
+    busy_.try_emplace(op.key.hash(), Busy{op.tried.back(), now.mono_us});
+  }
   // A read can be asked of another; a write may be under way there.
   const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
   const NodeId next = may_move ? next_candidate(op) : 0;
@@ -293,6 +316,12 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
     outcome.state.own();
     for (ReplicaReport& report : outcome.replicas) {
       report.state.own();
+    }
+  }
+  if (!busy_.empty() && op->kind == OpKind::kModify) [[unlikely]] {
+    if (const auto busy = busy_.find(op->key.hash());
+        busy != busy_.end() && busy->second.node == from) {
+      busy->second.since_us = now.mono_us;
     }
   }
   requests_.end(*op, std::move(outcome), now);

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <cstdint>
+#include <unordered_map>
+
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
@@ -36,10 +39,18 @@ class Placing {
   void lose_patience(CoordinatedOp& op, Now now);
   /// Its time is over before it was run.
   void on_due(CoordinatedOp& op, Now now);
+  void tick(Now now);
 
  private:
+  /// An owner that has let a write of a key's elements wait.
+  struct Busy {
+    NodeId node = 0;
+    uint64_t since_us = 0;  // or since it last answered one
+  };
+
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
   bool is_first_choice(const CoordinatedOp& op) const;
+  bool is_avoided(const CoordinatedOp& op, NodeId node) const;
   bool is_of_large(const CoordinatedOp& op) const;
   NodeId next_candidate(const CoordinatedOp& op) const;
   bool may_be_disputed(const CoordinatedOp& op, Now now) const;
@@ -53,6 +64,7 @@ class Placing {
   ShardCore& core_;
   Requests& requests_;
   RequestRunner& runner_;
+  std::unordered_map<uint64_t, Busy> busy_;  // by key hash
 };
 
 }  // namespace kindred

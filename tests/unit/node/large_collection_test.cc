@@ -243,6 +243,19 @@ TEST_F(LargeCollection, DeletedItGoesAsOneState) {
   EXPECT_EQ(node_.state_in(write).context.stamp_of(kWriter), state_.context.stamp_of(kWriter));
 }
 
+TEST(BusyOwner, IsFollowedByWritesOfThatKeyForAWhile) {
+  Node node({2, 1, 3});
+  std::string bytes;
+  for (int i = 0; i < 2; ++i) {
+    node.submit(put("a", &bytes));
+    EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
+    node.pass_ms(300);
+  }
+  node.submit(put("a", &bytes));
+  EXPECT_TRUE(node.ports.take<PassOn>().empty());
+  EXPECT_EQ(node.ports.take<Look>().size(), 1U);
+}
+
 /// The other owners are down, and three members are added at once, one of them twice.
 class LargeCollectionInACut : public ::testing::Test {
  protected:
