@@ -5,9 +5,13 @@ import subprocess
 
 
 class Firewall:
-    """Drops TCP segments between given addresses, one way or both. A context manager."""
+    """Drops TCP segments between given addresses, one way or both. A context manager.
 
-    def __init__(self, name):
+    With a port, only segments to or from that port are dropped.
+    """
+
+    def __init__(self, name, port=None):
+        self._matches = [f"tcp sport {port}", f"tcp dport {port}"] if port else [""]
         self._table = f"inet {name}"
 
     def __enter__(self):
@@ -23,7 +27,8 @@ class Firewall:
 
     def drop(self, sender, receiver):
         """Nothing goes from one address to the other any more; the way back stays open."""
-        self._run(f"add rule {self._table} cut ip saddr {sender} ip daddr {receiver} drop")
+        for match in self._matches:
+            self._run(f"add rule {self._table} cut ip saddr {sender} ip daddr {receiver} {match} drop")
 
     def heal(self):
         self._run(f"flush chain {self._table} cut")

@@ -19,6 +19,7 @@ class Node(Process):
         self.number = number
         self.host = host_of(number)
         self.port = port
+        self.peer_port = peer_port
         command = [server_program(), "--bind", self.host, "--port", port,
                    "--peer-port", peer_port, "--dir", folder, "--node-name", f"node-{number}"]
         for seed in seeds:

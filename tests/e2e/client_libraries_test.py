@@ -1,11 +1,9 @@
 """Client libraries as their users know them, by one small program each (tests/e2e/clients). The page
 of clients shows parts of those programs."""
 
-import functools
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -13,46 +11,13 @@ import unittest
 
 import redis
 from harness.cluster import ROOT, Cluster
+from harness.packages import missing_node_packages, succeeds
 
 HERE = pathlib.Path(__file__).resolve().parent / "clients"
 PAGE = ROOT / "docs" / "clients.md"
 NODE_PACKAGES = ROOT / "build" / "node-packages"
 STEPS = ["connect", "crud", "pipeline", "transaction", "expiry", "scan", "versions", "lose a node"]
-NODE_MAJOR = 20  # what both libraries ask for
 TIMEOUT_S = 120
-
-
-def succeeds(*command):
-    return shutil.which(command[0]) and subprocess.run(
-        command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL, timeout=TIMEOUT_S).returncode == 0
-
-
-@functools.lru_cache
-def missing_node_packages():
-    """Why there are no packages of Node.js to test with, or None; fetches them once."""
-    if not succeeds("node", "-e", f"process.exit(parseInt(process.versions.node) < {NODE_MAJOR} ? 1 : 0)"):
-        return f"no Node.js from {NODE_MAJOR} on"
-    NODE_PACKAGES.mkdir(parents=True, exist_ok=True)
-    lock = (HERE / "package-lock.json").read_text()
-    done = NODE_PACKAGES / "node_modules" / "installed"
-    if done.exists() and done.read_text() == lock:
-        return None
-    for name in ("package.json", "package-lock.json"):
-        shutil.copy(HERE / name, NODE_PACKAGES)
-    if not shutil.which("npm"):
-        return "no npm to fetch the packages with"
-    try:
-        fetched = subprocess.run(["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"],
-                                 cwd=NODE_PACKAGES, stdin=subprocess.DEVNULL, text=True,
-                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                 timeout=TIMEOUT_S)
-    except subprocess.TimeoutExpired:
-        return f"npm did not fetch the packages within {TIMEOUT_S} s"
-    if fetched.returncode != 0:
-        return "npm can't fetch the packages: " + fetched.stdout.strip()[-300:]
-    done.write_text(lock)
-    return None
 
 
 class ClientLibrariesTest(unittest.TestCase):
@@ -128,7 +93,7 @@ class ClientLibrariesTest(unittest.TestCase):
             self.assert_serves([str(program)], "plain", 2)
 
     def assert_node_serves(self, program, mode, protocol):
-        missing = missing_node_packages()
+        missing = missing_node_packages(HERE, NODE_PACKAGES)
         if missing:
             self.skipTest(missing)
         self.assert_serves(["node", program], mode, protocol)

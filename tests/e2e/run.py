@@ -28,10 +28,10 @@ class Result(unittest.TextTestResult):
         self.stream.writeln(f"   {test.id()}: {time.monotonic() - self._started:.1f} s")
 
 
-def main(patterns):
+def main(patterns, folder=HERE):
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{pattern}*" for pattern in patterns] or None
-    suite = loader.discover(str(HERE), pattern="*_test.py")
+    suite = loader.discover(str(folder), pattern="*_test.py")
     result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result).run(suite)
     failed = len(result.failures) + len(result.errors)
     skipped = len(result.skipped)
