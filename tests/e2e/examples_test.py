@@ -44,6 +44,10 @@ class ExamplesTest(unittest.TestCase):
         self.assertEqual(self.last_line_with_a_kill("versions/merged_cart.py"),
                          f"{ROUNDS} rounds, two versions seen in {ROUNDS}, no item lost")
 
+    def test_job_queue_loses_nothing_with_a_worker_and_a_node(self):
+        self.assertRegex(self.last_line_with_a_kill("jobs/jobs.py"),
+                         rf"^{ROUNDS} jobs, all done, [1-9]\d* taken back from a dead worker$")
+
     def test_sessions_from_any_node(self):
         with self.start("sessions/sessions.py") as sessions:
             output = sessions.stdout.read()
