@@ -1,0 +1,91 @@
+"""A client that may ask again before it is answered, and never sends anything twice by itself."""
+
+import asyncio
+import collections
+import time
+
+from harness.side_by_side import encoded
+
+TIMEOUT_S = 6  # some halts are shorter, so that late answers are heard, and some longer
+PAUSE_AFTER_AN_ERROR_S = 0.05
+NOT_APPLIED = ("refused", "LOADING", "NOREPLICAS", "TRYAGAIN", "UNBLOCKED")
+MAYBE_APPLIED = ("broken", "NOQUORUM")
+
+
+class Failed(Exception):
+    """`kind` is the first word of an error reply, or what became of the connection."""
+
+    def __init__(self, text):
+        super().__init__(text)
+        self.kind = text.split()[0]
+        self.maybe_applied = self.kind not in NOT_APPLIED
+
+
+async def read_reply(reader):
+    line = (await reader.readuntil(b"\r\n")).decode()
+    kind, text = line[0], line[1:-2]
+    if kind in "+-:":
+        return {"+": str, "-": Failed, ":": int}[kind](text)
+    if int(text) < 0:
+        return None
+    if kind == "$":
+        return (await reader.readexactly(int(text) + 2))[:-2].decode()
+    return [await read_reply(reader) for _ in range(int(text))]
+
+
+class Client:
+    """Stays with its node. `record(node, asked, failure)` hears of every request's end."""
+
+    def __init__(self, node, record):
+        self._node, self._record = node, record
+        self._writer = self._listener = None
+        self._waiting = collections.deque()
+        self._dialling = asyncio.Lock()
+
+    async def ask(self, *words):
+        asked = time.monotonic()
+        reply = await self._exchange(words)
+        failure = reply if isinstance(reply, Failed) else None
+        self._record(self._node, asked, failure)
+        if failure:
+            await asyncio.sleep(PAUSE_AFTER_AN_ERROR_S)
+            raise failure
+        return reply
+
+    async def insist(self, *words):
+        """For what may be done twice: asks until it is answered."""
+        async with asyncio.timeout(120):
+            while True:
+                try:
+                    return await self.ask(*words)
+                except Failed:
+                    continue
+
+    async def _exchange(self, words):
+        async with self._dialling:
+            if self._writer is None:
+                try:
+                    reader, self._writer = await asyncio.open_connection("127.0.0.1", self._node.port)
+                except OSError:
+                    return Failed("refused")
+                self._listener = asyncio.create_task(self._listen(reader))
+        loop = asyncio.get_running_loop()
+        reply = loop.create_future()
+        self._waiting.append(reply)
+        self._writer.write(encoded(words))
+        timer = loop.call_later(TIMEOUT_S, self._writer.transport.abort)
+        try:
+            return await asyncio.shield(reply)
+        finally:
+            timer.cancel()
+
+    async def _listen(self, reader):
+        try:
+            while True:
+                reply = await read_reply(reader)
+                self._waiting.popleft().set_result(reply)
+        except (OSError, EOFError):
+            self._writer.close()
+            self._writer = None
+            while self._waiting:
+                self._waiting.popleft().set_result(Failed("broken"))

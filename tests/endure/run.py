@@ -1,0 +1,50 @@
+"""Clients count, take locks or work off queues at three nodes, which are restarted, killed and halted
+in turn. Closes with what was promised and whether it held."""
+
+import argparse
+import asyncio
+import pathlib
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE), str(HERE.parent)]
+
+from counters import Counters  # noqa: E402
+from harness.cluster import Cluster  # noqa: E402
+from locks import Locks  # noqa: E402
+from queues import Queues  # noqa: E402
+from trial import FAULTS, Trial  # noqa: E402
+
+WORKLOADS = {"counters": Counters, "locks": Locks, "queue": Queues}
+
+
+async def endure(trial, workload, faults):
+    try:
+        await asyncio.gather(workload.work(), asyncio.to_thread(trial.do_harm, faults))
+    except BaseException:
+        trial.give_up()
+        raise
+    await workload.judge()
+    trial.judge_errors()
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./kindred endure", description=__doc__)
+    parser.add_argument("workload", choices=WORKLOADS)
+    parser.add_argument("--minutes", type=float, default=10)
+    parser.add_argument("--rate", type=float, default=20,
+                        help="requests a second of each client, answered or not (20); 0: full speed")
+    parser.add_argument("--fault", choices=FAULTS, action="append", help="only this kind; may be repeated")
+    parser.add_argument("--engine", default="rocksdb")
+    options = parser.parse_args()
+    if options.minutes < 0.5:
+        parser.error("less than half a minute has no room for faults")
+    with Cluster(3, {"storage-engine": options.engine, "workers": 2}) as cluster:
+        trial = Trial(cluster, options.minutes * 60, options.rate)
+        asyncio.run(endure(trial, WORKLOADS[options.workload](trial), options.fault or list(FAULTS)))
+    print(f"{trial.verdicts.count(True)} passed, {trial.verdicts.count(False)} failed")
+    return 0 if all(trial.verdicts) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
