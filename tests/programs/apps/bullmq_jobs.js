@@ -1,0 +1,47 @@
+// BullMQ: bullmq_jobs.js work | produce | later PREFIX
+const assert = require("node:assert/strict");
+const { Queue, QueueEvents, Worker } = require("bullmq");
+const { rounds, run, until } = require("./rounds");
+
+const tell = (error) => console.log(error.message);
+
+async function double(job) {
+  if (job.name === "fails once" && job.attemptsMade === 0) throw new Error("the first try fails");
+  console.log(`done ${job.data.number}`);
+  return 2 * job.data.number;
+}
+
+const roles = {
+  async work(options) {
+    // A job that was handed out on the connection that broke comes back once its lock has ended.
+    const patience = { lockDuration: 10000, stalledInterval: 2000 };
+    const worker = new Worker("mail", double, { ...options, ...patience, autorun: false });
+    await worker.on("error", tell).waitUntilReady();
+    console.log("working");
+    await worker.run();
+  },
+
+  async produce(options) {
+    const queue = new Queue("mail", options).on("error", tell);
+    for (const number of rounds()) {
+      try {
+        // With an id, what ioredis sends again after a broken connection is no second job.
+        await queue.add("plain", { number }, { jobId: `job-${number}` });
+        console.log(`queued ${number}`);
+      } catch (error) {
+        console.log(`${error.message}\nunsure ${number}`);
+      }
+    }
+  },
+
+  async later(options) {
+    const queue = new Queue("mail", options);
+    const events = new QueueEvents("mail", { ...options, lastEventId: "0" });
+    const job = await queue.add("fails once", { number: 21 }, { delay: 200, attempts: 2, priority: 1 });
+    assert.equal(await job.waitUntilFinished(events, 60000), 42);
+    await until(async () => (await queue.getJobCountByTypes("waiting", "active", "delayed")) === 0);
+    assert.equal(await queue.getFailedCount(), 0);
+  },
+};
+
+run((role, prefix) => roles[role]({ prefix, connection: { url: process.env.REDIS_URL } }));

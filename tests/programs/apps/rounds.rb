@@ -1,0 +1,13 @@
+# Keeps a program at work before, while and after the test kills its node.
+$stdout.sync = true
+ROUNDS_A_SIDE = 50
+
+def rounds
+  left = ROUNDS_A_SIDE
+  (1..).each do |number|
+    puts "midway" if number == ROUNDS_A_SIDE
+    yield number
+    left -= 1 if File.exist?("killed")
+    return number if left.zero?
+  end
+end

@@ -1,0 +1,76 @@
+"""node-redis keeps 10,000 keys in its own cache, while they are written at other nodes and links
+between the nodes are cut and healed. A value's age counts from when the next one was acknowledged."""
+
+import os
+import time
+
+from chaos.firewall import Firewall
+from chaos.nodes import Nodes
+from harness.packages import succeeds
+from harness.wait import wait_for_time, wait_until
+from program_case import TIMEOUT_S, ProgramCase
+
+AGE_MAX_S = 2  # and, during a cut, the time in which a death is noticed
+BEYOND_THE_BOUND_S = 2  # a cut lasts so much longer, or no value could become too old
+
+
+class ClientCacheTest(ProgramCase):
+    def start_cache(self, urls):
+        self.cache = self.start_app("client_cache.js", *urls)
+        self.reports_seen = 0
+        self.wait_until_warm()
+
+    def wait_for_more(self, word, count):
+        goal = len(self.cache.told(word)) + count
+        with self.logs_on_timeout(self.cache):
+            wait_until(lambda: len(self.cache.told(word)) >= goal or not self.cache.alive(),
+                       TIMEOUT_S, f"the cache says '{word}'")
+        self.assertTrue(self.cache.alive(), self.cache.log()[-3000:])
+
+    def wait_until_warm(self):
+        self.wait_for_more("warm", 2)
+
+    def assert_ages(self, phase, bound_s):
+        """Of what was served since the last call."""
+        ages_ms = self.cache.told("oldest_ms")[self.reports_seen:]
+        hits = sum(self.cache.told("hits")[self.reports_seen:])
+        self.reports_seen += len(ages_ms)
+        print(f"{phase}: {hits} hits, the oldest value {max(ages_ms)} ms, "
+              f"allowed {bound_s * 1000:.0f} ms", flush=True)
+        with self.subTest(phase):
+            self.assertGreater(hits, 0)
+            self.assertLessEqual(max(ages_ms), bound_s * 1000)
+
+    def test_client_cache_follows_writers_at_other_nodes(self):
+        self.need_npm()
+        self.start_cache(self.start_nodes())
+        self.wait_for_more("written", 20)
+        self.assert_ages("no cut", AGE_MAX_S)
+
+    def test_client_cache_while_links_are_cut(self):
+        self.need_npm()
+        if self.on_redis:
+            self.skipTest("one redis-server has no links to cut")
+        if not succeeds("nft", "list", "tables"):
+            self.skipTest("cuts need nftables, and root")
+        nodes = self.enterContext(Nodes(3, {"workers": 2}))
+        reader, second, third = nodes.all.values()
+        firewall = self.enterContext(Firewall(f"kindred_programs_{os.getpid()}", reader.peer_port))
+        self.start_cache([f"redis://{host}:{port}" for host, port in nodes.addresses()])
+        bound_s = None
+        for phase, others in (("cut from both", (second, third)), ("cut from one", (second,))):
+            for other in others:
+                firewall.drop(other.host, reader.host)
+                firewall.drop(reader.host, other.host)
+            began = time.time()
+            if bound_s is None:
+                wait_until(lambda: reader.kindred()["members_up"] == 1, 30, "the cut is noticed")
+                bound_s = AGE_MAX_S + time.time() - began
+            self.wait_for_more("written", 2)
+            wait_for_time(time.time() + bound_s + BEYOND_THE_BOUND_S)
+            firewall.heal()
+            nodes.settle(3, TIMEOUT_S)
+            self.wait_until_warm()
+            self.assert_ages(phase, bound_s)
+        self.wait_for_more("written", 12)
+        self.assert_ages("healed", AGE_MAX_S)

@@ -1,0 +1,91 @@
+"""Job queues behind haproxy. The node that producer and worker are connected to is killed midway.
+
+A producer prints 'queued N', or 'unsure N' after an error; a job prints 'done N'.
+"""
+
+import sys
+
+from harness.wait import wait_until
+from program_case import APPS, TIMEOUT_S, ProgramCase
+
+DONE_BEFORE_THE_KILL = 10
+
+
+class QueuesTest(ProgramCase):
+    def assert_jobs_are_done(self, worker, producer, lost_max, twice_max, supervised=False):
+        """supervised: a worker that ends after the kill is started again, as systemd would."""
+        def finished():
+            if supervised and not worker.alive():
+                print("the worker ended and is started again", flush=True)
+                worker.start()
+            done = set(worker.told("done"))
+            return max(queued) in done and len(queued - done) <= lost_max
+
+        with self.logs_on_timeout(worker, producer):
+            wait_until(lambda: len(worker.told("done")) >= DONE_BEFORE_THE_KILL or not producer.alive(),
+                       TIMEOUT_S, "the first jobs are done")
+            self.assertEqual(producer.told("unsure"), [], producer.log()[-3000:])
+            self.kill_node_midway(producer)
+            self.assert_ends_well(producer)
+            queued, unsure = set(producer.told("queued")), set(producer.told("unsure"))
+            self.assertGreater(max(queued), max(unsure, default=0), "the producer has recovered")
+            wait_until(finished, TIMEOUT_S, f"all jobs but {lost_max} are done")
+        done = worker.told("done")
+        twice = len(done) - len(set(done))
+        print(f"{len(queued)} jobs, {len(queued - set(done))} lost, {twice} done twice, "
+              f"{len(unsure)} errors at the producer", flush=True)
+        self.assertLessEqual(twice, twice_max)
+        self.assertLessEqual(set(done), queued | unsure)
+
+    def test_celery_together(self):
+        self.need_python("celery")
+        self.start_behind_proxy("celery", ("*", 0))
+        worker = self.start(sys.executable, "-m", "celery", "-A", "celery_jobs", "worker", "-c", 1,
+                            "--prefetch-multiplier", 1, "-l", "INFO")
+        worker.wait_for_log("ready.", TIMEOUT_S)
+        # Lost: the job of the BRPOP that broke. Twice: the one that the producer sends again, and
+        # the one whose acknowledgement broke.
+        self.assert_jobs_are_done(worker, self.start_app("celery_jobs.py"), lost_max=1, twice_max=2)
+        self.assert_ends_well(self.start_app("celery_jobs.py", *worker.told("done")))
+
+    def run_sidekiq(self, together):
+        self.need_ruby("sidekiq")
+        self.start_behind_proxy("queue:default", together)
+        worker = self.start("sidekiq", "-r", APPS / "sidekiq_jobs.rb", "-c", 1)
+        worker.wait_for_log("working", TIMEOUT_S)
+        # Lost: the job of the BRPOP that broke. Twice: the one that redis-rb sends again.
+        self.assert_jobs_are_done(worker, self.start_app("sidekiq_jobs.rb"), lost_max=1, twice_max=1)
+        self.assert_ends_well(self.start_app("sidekiq_jobs.rb", "later"))
+        worker.wait_for_log("the scheduled job was retried", TIMEOUT_S)
+
+    def test_sidekiq_as_it_is(self):
+        self.run_sidekiq(None)
+
+    def test_sidekiq_together(self):
+        self.run_sidekiq(("*", 0))
+
+    def test_rq_together(self):
+        self.need_python("rq")
+        self.start_behind_proxy("rq:queue:default", ("rq:*", 0))
+        worker = self.start_app("rq_jobs.py", "work")
+        worker.wait_for_log("Listening on", TIMEOUT_S)
+        # Lost: the job that the worker had popped and not begun.
+        self.assert_jobs_are_done(worker, self.start_app("rq_jobs.py", "produce"), lost_max=1,
+                                  twice_max=0, supervised=True)
+        self.assert_ends_well(self.start_app("rq_jobs.py", "depend"))
+
+    def run_bullmq(self, prefix, together):
+        self.need_npm()
+        self.start_behind_proxy(f"{prefix}:mail:wait", together)
+        worker = self.start_app("bullmq_jobs.js", "work", prefix)
+        worker.wait_for_log("working", TIMEOUT_S)
+        # Twice: the job that was at work, if it counts as stalled.
+        self.assert_jobs_are_done(worker, self.start_app("bullmq_jobs.js", "produce", prefix),
+                                  lost_max=0, twice_max=1)
+        self.assert_ends_well(self.start_app("bullmq_jobs.js", "later", prefix))
+
+    def test_bullmq_with_a_hash_tag(self):
+        self.run_bullmq("{bull}", None)
+
+    def test_bullmq_together(self):
+        self.run_bullmq("bull", ("bull:*", 2))

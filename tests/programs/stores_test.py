@@ -1,0 +1,65 @@
+"""Caches and session stores behind haproxy. The node that they are connected to is killed midway."""
+
+import re
+import shutil
+
+from harness.cluster import redis_cli
+from harness.wait import wait_until
+from program_case import APPS, NODE_PACKAGES, TIMEOUT_S, ProgramCase
+
+MODULES = NODE_PACKAGES / "node_modules"
+
+
+class StoresTest(ProgramCase):
+    def test_rails_cache(self):
+        self.need_ruby("activesupport", "redis")
+        self.assert_outlives_its_node("rails_cache.rb")
+
+    def test_flask_session(self):
+        self.need_python("flask_session")
+        self.assert_outlives_its_node("flask_sessions.py")
+
+    def test_django_cache_on_database_1(self):
+        self.need_python("django_redis")
+        self.assert_outlives_its_node("django_cache.py")
+
+
+class OwnSuitesTest(ProgramCase):
+    """These suites take any broken connection for a failure, so the node dies between two runs."""
+
+    def setUp(self):
+        super().setUp()
+        self.need_npm()
+        self.suite = self.folder / "suite"
+        self.suite.mkdir()
+        (self.suite / "node_modules").symlink_to(MODULES)
+
+    def assert_suite_passes(self):
+        vitest = self.start("node", MODULES / "vitest" / "vitest.mjs", "run", "--root", self.suite,
+                            "--testTimeout", TIMEOUT_S * 1000)
+        self.assert_ends_well(vitest)
+        print(re.search(r"Tests +(\d+) passed \(\1\)", vitest.log())[1], "of its tests pass", flush=True)
+
+    def assert_suite_passes_around_a_kill(self):
+        self.start_behind_proxy()
+        self.assert_suite_passes()
+        self.nodes[0].kill()
+        port = self.environment["REDIS_URL"].rpartition(":")[2]
+        wait_until(lambda: redis_cli(port, "PING") == "PONG", TIMEOUT_S, "another node answers")
+        self.assert_suite_passes()
+
+    def test_connect_redis(self):
+        package = MODULES / "connect-redis"
+        shutil.copy(package / "index.ts", self.suite)
+        # The suite writes 1,000 sessions that live for a second, one by one, and wants to count them
+        # all. A busy machine is too slow for that, so they live longer here; their end is not tested.
+        text, second = (package / "index_test.ts").read_text(), "Date.now() + 1000)"
+        self.assertEqual(text.count(second), 1)
+        (self.suite / "index.test.ts").write_text(text.replace(second, "Date.now() + 120000)"))
+        (self.suite / "testdata").mkdir()
+        shutil.copy(APPS / "connect_redis_server.mjs", self.suite / "testdata" / "server.mjs")
+        self.assert_suite_passes_around_a_kill()
+
+    def test_keyv(self):
+        shutil.copy(APPS / "keyv_suite.mjs", self.suite / "keyv.test.mjs")
+        self.assert_suite_passes_around_a_kill()
