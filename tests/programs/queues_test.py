@@ -22,8 +22,9 @@ class QueuesTest(ProgramCase):
             return max(queued) in done and len(queued - done) <= lost_max
 
         with self.logs_on_timeout(worker, producer):
-            wait_until(lambda: len(worker.told("done")) >= DONE_BEFORE_THE_KILL or not producer.alive(),
-                       TIMEOUT_S, "the first jobs are done")
+            wait_until(lambda: len(worker.told("done")) >= DONE_BEFORE_THE_KILL or not producer.alive()
+                       or "TRYAGAIN" in worker.log(), TIMEOUT_S, "the first jobs are done")
+            self.assertNotIn("TRYAGAIN", worker.log())
             self.assertEqual(producer.told("unsure"), [], producer.log()[-3000:])
             self.kill_node_midway(producer)
             self.assert_ends_well(producer)
@@ -89,3 +90,15 @@ class QueuesTest(ProgramCase):
 
     def test_bullmq_together(self):
         self.run_bullmq("bull", ("bull:*", 2))
+
+    def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
+        self.need_npm()
+        self.start_behind_proxy()
+        worker = self.start_app("bullmq_jobs.js", "work", "{bull}")
+        worker.wait_for_log("working", TIMEOUT_S)
+        producer = self.start_app("bullmq_jobs.js", "produce", "{bull}")
+        producer.wait_for_log("queued 500", TIMEOUT_S)
+        done, queued = len(worker.told("done")), len(producer.told("queued"))
+        print(f"{done} jobs done while {queued} were queued", flush=True)
+        self.assertNotIn("TRYAGAIN", worker.log())
+        self.assertGreaterEqual(done, queued / 10)
