@@ -93,7 +93,7 @@ class QueuesTest(ProgramCase):
 
     def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
         self.need_npm()
-        self.start_behind_proxy()
+        self.start_behind_proxy("{bull}")
         worker = self.start_app("bullmq_jobs.js", "work", "{bull}")
         worker.wait_for_log("working", TIMEOUT_S)
         producer = self.start_app("bullmq_jobs.js", "produce", "{bull}")
