@@ -10,20 +10,13 @@ struct Letter {
 };
 
 // In the order in which Redis prints them; A stands for those before K.
-constexpr Letter kLetters[] = {{'g', event_class::kGeneric},
-                               {'$', event_class::kString},
-                               {'l', event_class::kList},
-                               {'s', event_class::kSet},
-                               {'h', event_class::kHash},
-                               {'z', event_class::kSortedSet},
-                               {'x', 1U << 8},
-                               {'e', 1U << 9},
-                               {'t', event_class::kStream},
-                               {'d', 1U << 11},
-                               {'K', event_class::kKeyspace},
-                               {'E', event_class::kKeyevent},
-                               {'m', 1U << 12},
-                               {'n', 1U << 13}};
+constexpr Letter kLetters[] = {{'g', event_class::kGeneric},  {'$', event_class::kString},
+                               {'l', event_class::kList},     {'s', event_class::kSet},
+                               {'h', event_class::kHash},     {'z', event_class::kSortedSet},
+                               {'x', event_class::kExpired},  {'e', 1U << 9},
+                               {'t', event_class::kStream},   {'d', 1U << 11},
+                               {'K', event_class::kKeyspace}, {'E', event_class::kKeyevent},
+                               {'m', event_class::kKeyMiss},  {'n', event_class::kNewKey}};
 
 constexpr uint32_t all_bits() {
   uint32_t bits = 0;

@@ -9,9 +9,9 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kMissing[] = {
-    "bgrewriteaof", "debug", "failover",  "lolwut",   "migrate", "module", "move",
-    "pfselftest",   "psync", "replicaof", "replconf", "slaveof", "swapdb", "sync"};
+constexpr std::string_view kMissing[] = {"bgrewriteaof", "debug",      "failover", "lolwut",
+                                         "migrate",      "pfselftest", "psync",    "replicaof",
+                                         "replconf",     "slaveof",    "sync"};
 
 }  // namespace
 

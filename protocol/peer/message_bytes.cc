@@ -295,7 +295,8 @@ char* store_body(char* to, const PassOnReply& message) {
   to = store_le(to, static_cast<uint8_t>((outcome.strict ? outcome_flag::kStrict : 0) |
                                          (outcome.has_value ? outcome_flag::kHasValue : 0) |
                                          (outcome.applied ? outcome_flag::kApplied : 0) |
-                                         (outcome.is_answered ? outcome_flag::kAnswered : 0)));
+                                         (outcome.is_answered ? outcome_flag::kAnswered : 0) |
+                                         outcome.effects << effect::kShift));
   to = store_le(to, outcome.integer);
   to = store_dot(to, outcome.dot);
   to = store_le(to, outcome.epoch);

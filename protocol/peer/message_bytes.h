@@ -62,7 +62,6 @@ inline constexpr uint8_t kStrict = 1;
 inline constexpr uint8_t kHasValue = 2;
 inline constexpr uint8_t kApplied = 4;
 inline constexpr uint8_t kAnswered = 8;
-inline constexpr uint8_t kAll = 15;
 }  // namespace outcome_flag
 namespace report_flag {
 inline constexpr uint8_t kUp = 1;

@@ -225,7 +225,7 @@ bool MessageReader::read_pass_on(ByteReader& body) {
   message.as_fallback = body.boolean();
   message.operation = &operation_;
   operation_.kind = read_enum(body, OpKind::kRead, OpKind::kSpread);
-  operation_.modification = read_enum(body, Modification::kNone, Modification::kElements);
+  operation_.modification = read_enum(body, Modification::kNone, Modification::kCarry);
   operation_.flags = body.u16();
   operation_.quorum.r = body.u8();
   operation_.quorum.w = body.u8();
@@ -262,7 +262,8 @@ bool MessageReader::read_outcome(ByteReader& body) {
   outcome_.needed = body.u8();
   outcome_.seen = body.u8();
   outcome_.unmet = read_enum(body, QuorumPart::kCopies, QuorumPart::kDurable);
-  const uint8_t flags = read_flags(body, outcome_flag::kAll);
+  const uint8_t flags = body.u8();
+  outcome_.effects = flags >> effect::kShift;
   outcome_.strict = (flags & outcome_flag::kStrict) != 0;
   outcome_.has_value = (flags & outcome_flag::kHasValue) != 0;
   outcome_.applied = (flags & outcome_flag::kApplied) != 0;

@@ -1,5 +1,6 @@
 #include "protocol/record/node_file.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -12,8 +13,9 @@ namespace kindred {
 namespace {
 
 constexpr std::string_view kMagic = "KINDREDC";
-constexpr uint16_t kVersion = 4;
-constexpr uint16_t kVersionWithoutLayers = 3;  // can still be read, as can
+constexpr uint16_t kVersion = 5;
+constexpr uint16_t kVersionWithoutDatabases = 4;  // is written where it can say all
+constexpr uint16_t kVersionWithoutLayers = 3;     // can still be read, as can
 constexpr uint16_t kVersionWithoutKeyspaces = 2;
 constexpr uint16_t kVersionWithoutMoves = 1;
 constexpr size_t kChecksumBytes = 8;
@@ -21,6 +23,7 @@ constexpr size_t kChecksumBytes = 8;
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kMemberIsLeaving = 1;  // a member's flags
 constexpr uint8_t kHasRegisters = 1;     // a keyspace's flags
+constexpr uint8_t kIsTogether = 2;
 
 void write_address(ByteWriter& writer, const Address& address) {
   writer.sized(address.host);
@@ -96,7 +99,10 @@ void write_keyspaces(ByteWriter& writer, const Keyspaces& keyspaces) {
     writer.u8(keyspace.copies);
     writer.u8(keyspace.read);
     writer.u8(keyspace.write);
-    writer.u8(keyspace.has_registers ? kHasRegisters : 0);
+    writer.u8((keyspace.has_registers ? kHasRegisters : 0) | (keyspace.together ? kIsTogether : 0));
+    if (keyspace.together) {
+      writer.u8(*keyspace.together);
+    }
     writer.sized(keyspace.resolver);
     writer.u64(keyspace.ttl_ms);
   }
@@ -117,6 +123,27 @@ void write_users(ByteWriter& writer, const std::vector<CommittedUser>& users) {
     writer.sized(user.name);
     writer.sized(user.rules);
   }
+}
+
+/// Whether it says what nodes without databases can't read, or would get wrong.
+bool needs_databases(const ClusterDocument& cluster) {
+  return !cluster.databases.empty() || cluster.regrouping.is_under_way() ||
+         std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
+           return keyspace.together || has_key_prefix(keyspace.pattern);
+         });
+}
+
+void write_databases(ByteWriter& writer, const ClusterDocument& cluster) {
+  writer.varint(cluster.databases.size());
+  for (const Database& database : cluster.databases) {
+    writer.u8(database.number);
+    writer.u64(database.flush_stamp);
+  }
+  const Regrouping& regrouping = cluster.regrouping;
+  writer.u8(static_cast<uint8_t>(regrouping.phase));
+  writer.u64(regrouping.since_epoch);
+  writer.u64(regrouping.driver);
+  write_keyspaces(writer, regrouping.other);
 }
 
 void write_tag_key(ByteWriter& writer, const TagKey& key) {
@@ -252,8 +279,11 @@ Keyspaces read_keyspaces(ByteReader& reader, uint16_t version) {
     keyspace.read = reader.u8();
     keyspace.write = reader.u8();
     const uint8_t flags = reader.u8();
-    keyspace.has_registers = flags == kHasRegisters;
-    if (flags > kHasRegisters) {
+    keyspace.has_registers = (flags & kHasRegisters) != 0;
+    if ((flags & kIsTogether) != 0) {
+      keyspace.together = reader.u8();
+    }
+    if (flags > (kHasRegisters | kIsTogether)) {
       reader.fail();
     }
     keyspace.resolver = read_text(reader);
@@ -291,6 +321,22 @@ TagKey read_tag_key(ByteReader& reader) {
   return key;
 }
 
+void read_databases(ByteReader& reader, ClusterDocument* cluster) {
+  cluster->databases.resize(reader.count(1 + 8, kDatabases));
+  for (Database& database : cluster->databases) {
+    database.number = reader.u8();
+    database.flush_stamp = reader.u64();
+  }
+  Regrouping& regrouping = cluster->regrouping;
+  regrouping.phase = static_cast<Regrouping::Phase>(reader.u8());
+  if (regrouping.phase > Regrouping::Phase::kCarrying) {
+    reader.fail();
+  }
+  regrouping.since_epoch = reader.u64();
+  regrouping.driver = reader.u64();
+  regrouping.other = read_keyspaces(reader, kVersion);
+}
+
 /// What came to be behind the ring, version by version.
 void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
                        ClusterDocument* cluster) {
@@ -317,6 +363,12 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
     return;
   }
   cluster->layers = read_layers(reader);
+  if (version > kVersionWithoutDatabases) {
+    read_databases(reader, cluster);
+  }
+  if (needs_databases(*cluster) != (version > kVersionWithoutDatabases)) {
+    reader.fail();
+  }
 }
 
 void read_fields(ByteReader& reader, uint16_t version, ClusterDocument* cluster) {
@@ -344,7 +396,8 @@ void read_fields(ByteReader& reader, uint16_t version, ClusterDocument* cluster)
 void encode_cluster(const ClusterDocument& cluster, std::string* out) {
   out->assign(kMagic);
   ByteWriter writer(out);
-  writer.u16(kVersion);
+  const bool has_databases = needs_databases(cluster);
+  writer.u16(has_databases ? kVersion : kVersionWithoutDatabases);
   writer.u64(cluster.cluster_id);
   writer.u32(cluster.generation);
   writer.u64(cluster.epoch);
@@ -369,6 +422,9 @@ void encode_cluster(const ClusterDocument& cluster, std::string* out) {
   write_keyspaces(writer, cluster.keyspaces);
   write_users(writer, cluster.users);
   write_layers(writer, cluster.layers);
+  if (has_databases) {
+    write_databases(writer, cluster);
+  }
   writer.u64(hash64(*out));
 }
 

@@ -5,6 +5,7 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/keyspace/full_key.h"
 
 namespace kindred {
 
@@ -122,6 +123,10 @@ void encode_saved_copy(uint64_t save_id, uint16_t partition, const SavedCopy& co
     writer.u64(leaf);
   }
   write_count(writer, copy.count);
+  for (const auto& [database, count] : copy.other_counts) {
+    writer.u8(database);
+    write_count(writer, count);
+  }
   add_save_checksum(out);
 }
 
@@ -144,6 +149,15 @@ bool decode_saved_copy(std::string_view bytes, uint64_t save_id, uint16_t partit
     leaf = reader.u64();
   }
   read_count(reader, &copy->count);
+  copy->other_counts.clear();
+  for (DatabaseId last = 0; reader.ok() && reader.remaining() != 0;) {
+    const DatabaseId database = reader.u8();
+    if (database <= last || database >= kDatabases) {
+      return false;
+    }
+    read_count(reader, &copy->other_counts[database]);
+    last = database;
+  }
   return reader.complete() && is_sound(*copy);
 }
 

@@ -37,6 +37,13 @@
   X(list_popped_in_a_cut, "both sides of a cut take elements off a list")                         \
   X(list_ordered_by_node, "elements of a list stand by the nodes that took them, not by time")    \
   X(newest_hyperloglog_counts, "of what two sides added to a HyperLogLog the newest counts")      \
+  X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                         \
+  X(old_place_lives_on, "what a key left at its old place is not dead")                           \
+  X(deleted_key_expires_too, "a key that was deleted at its end is told as expired too")          \
+  X(one_copy_tells_an_expiry, "a copy that missed a PERSIST has the key told as expired")         \
+  X(closing_not_awaited, "keys are carried while requests are under way at their old places")     \
+  X(key_not_carried_first, "a request goes to a new place that its key has not reached")          \
+  X(carried_from_one_copy, "a key is carried as one of its copies has it")                        \
   X(change_without_its_basis, "a copy takes a change for all that its writer did before")         \
   X(end_moved_too_late, "an EXPIRE is acknowledged whose W came after the old end")               \
   X(write_quorum_one_short, "a write answers one acknowledgement early")                          \

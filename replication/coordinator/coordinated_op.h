@@ -112,6 +112,7 @@ struct WriteState {
   std::string kept_value;  // its memory is used again
   bool has_version = false;
   bool is_register = false;
+  uint8_t effects = 0;        // of a SET or DPUT, by this copy
   bool covers_read = false;   // a SET that is no register write: it replaces what it read first
   CausalContext first_cover;  // of a register write: the state's context just after it
   Outcome outcome;            // what to tell once the write is through
@@ -210,6 +211,7 @@ struct CoordinatedOp {
     write.highest = Dot{};
     write.has_version = false;
     write.is_register = false;
+    write.effects = 0;
     write.covers_read = false;
     write.home_record.clear();
     write.keeps_hints_itself = false;

@@ -234,6 +234,9 @@ ModifyBatches::Computed ModifyBatches::compute_beside_siblings(Batch& batch,
     batch.end_moved_ms = seen.shown()->expire_at_ms;
   }
   outcome = std::move(mutation.outcome);
+  if (operation.has_flag(op_flag::kWantEffects) && seen.shown() == nullptr) {
+    outcome.effects |= effect::kCreated;
+  }
   computed.writes.push_back(std::move(mutation));
   return computed;
 }

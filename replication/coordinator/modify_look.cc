@@ -274,7 +274,7 @@ bool ModifyBatches::take_in(Batch& batch, const LookReply& reply) {
       ++core_.metrics.damaged_records_received;
       return false;
     }
-    core_.filter(state);
+    core_.filter(one.key.ref(), state);
     one.seen = one.has_seen ? merge(one.seen, state) : state;
     one.seen.own();
     one.has_seen = true;

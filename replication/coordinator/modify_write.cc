@@ -6,6 +6,7 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/coordinator/modify_batches.h"
+#include "replication/core/actor_succession.h"
 
 namespace kindred {
 
@@ -418,7 +419,7 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   if (batch.phase == Batch::Phase::kSettling) {
     return settle(batch, now);
   }
-  if (core_.copies.at(batch.partition()).actor != batch.dot.actor) {
+  if (!has_kept_writes_of(core_.copies.at(batch.partition()), batch.dot.actor)) {
     // The copy may have lost the write, and what is stored under its actor from now on is
     // another's.
     return fail_all(batch, OutcomeCode::kNoQuorumWrite, batch.quorum.write.needed,

@@ -46,7 +46,7 @@ void OwnState::wait(const CoordinatedOp& op, Then then) {
 LoadStatus OwnState::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
   const RoundMark& mark = core_.copies.at(op.key.partition()).mark;
   op.write.home_before = hints.mark_of(op.home);
-  core_.filter(hints.state);
+  core_.filter(op.key.ref(), hints.state);
   if (hints.state.never_written()) {
     hints.state.round = std::max(mark.bar, mark.begins);
   }

@@ -368,7 +368,7 @@ void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
     asked.status = Asked::Status::kFailed;
     return;
   }
-  core_.filter(state);
+  core_.filter(op.key.ref(), state);
   if (op.kind == OpKind::kExplain) {
     report(op, asked.node, reply.status == FetchStatus::kOk, state);
   }

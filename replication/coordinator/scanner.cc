@@ -186,7 +186,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
         ++core_.metrics.damaged_records_received;
         continue;
       }
-      core_.filter(state);
+      core_.filter(entry.key, state);
       for (Sibling& sibling : state.siblings) {
         sibling.value = Value{};
       }

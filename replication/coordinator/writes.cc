@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/core/actor_succession.h"
 
 namespace kindred {
 
@@ -90,7 +91,13 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
   if (operation.kind == OpKind::kSpread) {
     return spread(op, operation, state, now);
   }
+  if (operation.modification == Modification::kCarry) [[unlikely]] {
+    return carry(op, operation, state, now);
+  }
   WriteState& write = op.write;
+  if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) [[unlikely]] {
+    write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
+  }
   const LiveMark before = live_mark(state);
   const ClientContext shown = write.covers_read ? context_of_read(op.read.merged) : ClientContext{};
   const ClientContext& context = write.covers_read ? shown : operation.context;
@@ -407,6 +414,7 @@ void Writes::complete(Op& op, Now now) {
     outcome = std::move(op.write.outcome);
   }
   outcome.applied = true;
+  outcome.effects |= op.write.effects;
   outcome.dot = op.write.dot;
   outcome.strict = is_strict(op);
   if (op.kind == OpKind::kSpread) {
@@ -485,21 +493,6 @@ std::vector<Writes::Op*> Writes::followers(const Op& op) {
   return found;
 }
 
-/// WAIT: the state as it is here goes to all other owners; their acks are counted. Where the write
-/// that is waited for is not part of it, they would say nothing about that write.
-void Writes::spread(Op& op, const Operation& operation, const State& state, Now now) {
-  op.write.phase = Phase::kSent;
-  op.write.outcome = Outcome{};
-  const auto& awaited = operation.context.covered.dots();
-  if (!std::all_of(awaited.begin(), awaited.end(),
-                   [&](const Dot& dot) { return state.context.covers(dot); })) {
-    return finish(op, Outcome{}, now);
-  }
-  op.write.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  send(op, core_.ports.encode(op.key.ref(), state), now);
-  judge(op, now);
-}
-
 /// What is stored here already is gathered a quorum for under the new rules, also where this node
 /// has lost the partition meanwhile: then it sends, and counts for nothing.
 void Writes::send_to_new_owners(Op& op, Now now) {
@@ -519,7 +512,7 @@ void Writes::send_to_new_owners(Op& op, Now now) {
 
 void Writes::send_stored(Op& op, const State& state, Now now) {
   const Copy& copy = core_.copies.at(op.key.partition());
-  if (op.kind != OpKind::kSpread && op.write.dot.actor != copy.actor) {
+  if (op.kind != OpKind::kSpread && !has_kept_writes_of(copy, op.write.dot.actor)) {
     return fail_unknown(op, now);
   }
   op.write.phase = Phase::kSent;

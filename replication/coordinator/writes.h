@@ -72,6 +72,7 @@ class Writes {
   void apply_again(Op& op, State& state, Now now);
   bool was_followed(const Op& op) const;
   std::vector<Op*> followers(const Op& op);
+  void carry(Op& op, const Operation& operation, const State& state, Now now);
   void spread(Op& op, const Operation& operation, const State& state, Now now);
   void send_stored(Op& op, const State& state, Now now);
   void send_to_refused(Op& op, std::string_view record);

@@ -102,7 +102,7 @@ void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, 
   }
   if (core_.large_keys.find(key.key.ref()) == nullptr) {
     State current = state;
-    core_.filter(current);
+    core_.filter(key.key.ref(), current);
     if (core_.keep_if_large(key.key.ref(), current) == nullptr) {
       hold(key, std::move(current));
     }
@@ -119,7 +119,11 @@ void KeyLoads::end(uint64_t token, LoadStatus status, Now now) {
     core_.key_changes.unwatch(one.key.hash());
     keys.push_back(one.key.ref());
     held[i].large = core_.large_keys.find(keys.back());
-    held[i].state = held[i].large != nullptr ? held[i].large->head() : std::move(one.state);
+    if (held[i].large != nullptr) {
+      held[i].state = held[i].large->head();
+    } else {
+      held[i].state = std::move(one.state);
+    }
   }
   loading.then(status, keys, held, now);
 }

@@ -28,6 +28,7 @@ enum class IdKind : uint8_t {
   kBatch = 17,
   kLookedWrite = 18,
   kLateWrite = 19,
+  kExpiry = 20,
 };
 
 /// Ids are, from the top: a bit that is 0, the highest bit of the kind, 6 bits of shard, the other

@@ -20,6 +20,7 @@ constexpr unsigned kGenerationShift = 48;
 void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
   const auto before = std::exchange(cluster_, std::move(document));
   partitions_ = cluster_->partitions();
+  dead_ = DeadRecords(*cluster_);
   const bool is_flushed = before != nullptr && before->flush_stamp != cluster_->flush_stamp;
   large_keys.drop_if([this, is_flushed](const KeyRef& key) {
     return is_flushed || !cluster_->holds(placed(key).partition, self);
@@ -66,7 +67,9 @@ void ShardCore::set_config(const ShardConfig& fresh) {
 
 void ShardCore::refresh_quorum() {
   quorum_of_any_ = config.quorum;
-  quorum_of_any_.write = write_range(cluster_->keyspaces, config.quorum.write).least;
+  quorum_of_any_.write =
+      std::min(write_range(cluster_->keyspaces, config.quorum.write).least,
+               write_range(cluster_->regrouping.other, config.quorum.write).least);
   if (KINDRED_BUG(keyspace_write_quorum_forgotten)) {
     quorum_of_any_.write = config.quorum.write;
   }
@@ -238,7 +241,7 @@ LoadStatus ShardCore::load(const KeyRef& key, State* state) {
   }
   const LoadStatus status = ports.try_load(key, state);
   if (status == LoadStatus::kLoaded) {
-    filter(*state);
+    filter(key, *state);
   }
   return status;
 }
@@ -275,7 +278,9 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
     large_keys.drop(key);  // loads show what was there before
     return status;
   }
-  copies.note_change(key, before, live_mark(collection), now.cluster_ms);
+  const LiveMark after = live_mark(collection);
+  copies.note_change(key, before, after, now.cluster_ms);
+  expiries.note_change(key, before, after, now.cluster_ms);
   awaited.note_written(key.hash);
   return status;
 }
@@ -300,6 +305,7 @@ StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before, const
     return status;
   }
   copies.note_change(key, before, after, now.cluster_ms);
+  expiries.note_change(key, before, after, now.cluster_ms);
   if (after.live) {
     awaited.note_written(key.hash);
   }

@@ -15,6 +15,9 @@
 #include "replication/causal/clock.h"
 #include "replication/core/awaited_keys.h"
 #include "replication/core/copies.h"
+#include "replication/core/copy_news.h"
+#include "replication/core/dead_records.h"
+#include "replication/core/expiry_index.h"
 #include "replication/core/held_key.h"
 #include "replication/core/key_changes.h"
 #include "replication/core/large_keys.h"
@@ -64,6 +67,7 @@ struct ShardConfig {
   /// stored.
   size_t large_elements_min = kManyElements;
   size_t large_bytes_max = size_t{256} << 20;  // of those in memory
+  size_t expiry_bytes_max = size_t{64} << 20;  // of the ExpiryIndex; read once
 };
 
 /// Counters of one shard; sums over shards make INFO's sections.
@@ -140,6 +144,8 @@ class ShardCore {
   bool has_to_empty = false;                       // a copy is to be emptied
   KeyChanges key_changes;
   AwaitedKeys awaited;
+  CopyNews news;
+  ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
   ToldStamps told_stamps{config.told_keys_max};
   SilentPeers silent;
@@ -253,7 +259,11 @@ class ShardCore {
   /// Erases the hint; counts why. False where the engine refused.
   bool erase_hint(const KeyRef& hint, const HintMark& before, HintEnd why);
   /// Takes away what the last flush made dead. True if there was something.
-  bool filter(State& state) const { return apply_flush(state, cluster_->flush_stamp); }
+  bool filter(const KeyRef& key, State& state) const {
+    const Stamp dead_up_to = dead_.up_to(key);
+    return dead_up_to != 0 && apply_flush(state, dead_up_to);
+  }
+  const DeadRecords& dead() const { return dead_; }
   /// Stores `record` (the encoding of the state whose mark is `after`) and counts it.
   [[nodiscard]] StoreStatus commit(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                                    std::string_view record, Durability durability, StoreToken token,
@@ -362,6 +372,7 @@ class ShardCore {
   std::shared_ptr<const ClusterDocument> cluster_;
   bool is_leaving_ = false;
   KeyPartitions partitions_;
+  DeadRecords dead_;
   uint8_t usual_copies_ = 0;
   uint64_t quorum_version_ = 1;
   QuorumDefaults quorum_of_any_;

@@ -7,13 +7,9 @@
 
 namespace kindred {
 
-bool is_sound(const SavedCopy& saved) {
-  const CountFigures& count = saved.count;
-  const bool has_tree = saved.keys == 0
-                            ? saved.leaves.empty()
-                            : std::has_single_bit(saved.leaves.size()) &&
-                                  saved.leaves.size() >= size_t{1} << MerkleTree::kLevelMin &&
-                                  saved.leaves.size() <= size_t{1} << MerkleTree::kLevelMax;
+namespace {
+
+bool is_sound(const CountFigures& count) {
   uint64_t dying = 0;
   uint64_t last_tick = count.passed_tick;
   for (const auto& [tick, keys] : count.dying) {
@@ -26,9 +22,26 @@ bool is_sound(const SavedCopy& saved) {
   const auto adds_up = [&count](const auto& histogram) {
     return std::accumulate(histogram.begin(), histogram.end(), uint64_t{0}) == count.written;
   };
-  return has_tree && count.written == saved.keys && adds_up(count.by_siblings) &&
-         adds_up(count.by_clock) && count.live <= count.written && count.crowded <= count.written &&
-         dying == count.expiring && count.expiring <= count.live;
+  return adds_up(count.by_siblings) && adds_up(count.by_clock) && count.live <= count.written &&
+         count.crowded <= count.written && dying == count.expiring && count.expiring <= count.live;
+}
+
+}  // namespace
+
+bool is_sound(const SavedCopy& saved) {
+  const bool has_tree = saved.keys == 0
+                            ? saved.leaves.empty()
+                            : std::has_single_bit(saved.leaves.size()) &&
+                                  saved.leaves.size() >= size_t{1} << MerkleTree::kLevelMin &&
+                                  saved.leaves.size() <= size_t{1} << MerkleTree::kLevelMax;
+  uint64_t written = saved.count.written;
+  for (const auto& [database, count] : saved.other_counts) {
+    if (!is_sound(count)) {
+      return false;
+    }
+    written += count.written;
+  }
+  return has_tree && written == saved.keys && is_sound(saved.count);
 }
 
 }  // namespace kindred

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -25,7 +26,8 @@ struct CountFigures {
 struct SavedCopy {
   uint64_t keys = 0;             // of the tree
   std::vector<uint64_t> leaves;  // a power of two of them; none where there are no keys
-  CountFigures count;
+  CountFigures count;            // of the first database
+  std::map<uint8_t, CountFigures> other_counts;  // by DatabaseId
   friend bool operator==(const SavedCopy&, const SavedCopy&) = default;
 };
 

@@ -12,7 +12,7 @@ namespace {
 bool is_valid(const Keyspace& keyspace) {
   return pattern_flaw(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
          keyspace.resolver.size() <= kResolverBytesMax && keyspace.ttl_ms <= kKeyspaceTtlMsMax &&
-         keyspace.copies <= kReplicasMax;
+         keyspace.copies <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
 
 auto place_of(Keyspaces& keyspaces, std::string_view pattern) {
@@ -32,9 +32,13 @@ QuorumRange range_of(const Keyspaces& keyspaces, uint8_t Keyspace::*number, uint
 
 }  // namespace
 
+bool fits_name(std::string_view pattern, std::string_view name) {
+  return pattern.ends_with('*') ? name.starts_with(pattern.substr(0, pattern.size() - 1))
+                                : name == pattern;
+}
+
 bool fits(std::string_view pattern, std::string_view key) {
-  return pattern.ends_with('*') ? key.starts_with(pattern.substr(0, pattern.size() - 1))
-                                : key == pattern;
+  return database_of(pattern) == database_of(key) && fits_name(key_name(pattern), key_name(key));
 }
 
 bool is_closer(std::string_view pattern, std::string_view other) {
@@ -45,11 +49,11 @@ bool is_closer(std::string_view pattern, std::string_view other) {
 }
 
 std::string_view pattern_flaw(std::string_view pattern) {
-  if (pattern.empty()) {
+  if (key_name(pattern).empty()) {
     return "is empty";
   }
   if (pattern.size() > kPatternBytesMax) {
-    return "is longer than 255 bytes";
+    return has_key_prefix(pattern) ? "is longer than 245 bytes" : "is longer than 255 bytes";
   }
   if (pattern.find('*') < pattern.size() - 1) {
     return "has a '*' that is not its last character";

@@ -2,15 +2,18 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "replication/keyspace/full_key.h"
 
 namespace kindred {
 
 /// What holds for the keys of a pattern; what it leaves open is as for keys without one.
 struct Keyspace {
-  /// A key, or the beginning of keys and '*'. No other '*'.
+  /// A key, or the beginning of keys and '*'. No other '*'. With its database: full_pattern().
   std::string pattern;
   uint8_t copies = 0;  // N; 0: the cluster's, or that of the closest wider pattern that has one
   uint8_t read = 0;    // R; 0: as configured
@@ -22,6 +25,9 @@ struct Keyspace {
   /// knows by that name.
   std::string resolver = "lww";
   uint64_t ttl_ms = 0;  // of values written without an expiry; 0: none
+  /// Keys whose names share so many first parts, between colons, lie in one slot; 0: all of them
+  /// do. Without it: as the closest wider pattern says.
+  std::optional<uint8_t> together = std::nullopt;
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
@@ -37,6 +43,7 @@ using Keyspaces = std::vector<Keyspace>;
 inline constexpr std::size_t kKeyspacesMax = 256;
 inline constexpr std::size_t kPatternBytesMax = 255;
 inline constexpr std::size_t kResolverBytesMax = 64;
+inline constexpr uint8_t kTogetherPartsMax = 32;
 inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // over thirty years
 
 /// Whether a table received or read from disk holds together.
@@ -44,7 +51,9 @@ inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // over thirty
 /// Empty, or what is wrong with the pattern, worded to follow it.
 [[nodiscard]] std::string_view pattern_flaw(std::string_view pattern);
 
-/// Whether a pattern holds for a key.
+/// Whether a pattern holds for a name, both without their database.
+[[nodiscard]] bool fits_name(std::string_view pattern, std::string_view name);
+/// Whether a pattern holds for a full key.
 [[nodiscard]] bool fits(std::string_view pattern, std::string_view key);
 /// Of two patterns that fit one key, whether the first holds for it: a key's own pattern is closer
 /// than any that also holds for others, a longer beginning than a shorter.

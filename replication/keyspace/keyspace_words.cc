@@ -20,11 +20,11 @@ std::string lower(std::string_view word) {
   return text;
 }
 
-std::optional<uint64_t> number(std::string_view word, uint64_t most) {
+std::optional<uint64_t> number(std::string_view word, uint64_t most, uint64_t least = 1) {
   uint64_t value = 0;
   const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
   const bool is_whole = error == std::errc() && end == word.data() + word.size();
-  return is_whole && value >= 1 && value <= most ? std::optional(value) : std::nullopt;
+  return is_whole && value >= least && value <= most ? std::optional(value) : std::nullopt;
 }
 
 bool is_resolver_name(std::string_view name) {
@@ -78,18 +78,25 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
     keyspace->ttl_ms = given.value_or(0);
     return given ? "" : must_be(option, "a number of milliseconds, at least 1", value);
   }
-  return "'" + option + "' is none of n, r, w, registers, resolver, ttl";
+  if (option == "together") {
+    keyspace->together = number(value, kTogetherPartsMax, 0);
+    return keyspace->together
+               ? ""
+               : must_be(option, "a number of parts from 0 to " + std::to_string(kTogetherPartsMax),
+                         value);
+  }
+  return "'" + option + "' is none of n, r, w, registers, resolver, ttl, together";
 }
 
 }  // namespace
 
 std::string parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
-                           Keyspace* keyspace) {
+                           Keyspace* keyspace, DatabaseId database) {
   if (words.empty()) {
     return "needs a pattern";
   }
   Keyspace parsed;
-  parsed.pattern = words[0];
+  parsed.pattern = full_pattern(database, words[0]);
   if (const std::string_view flaw = pattern_flaw(parsed.pattern); !flaw.empty()) {
     return "the pattern " + std::string(flaw);
   }
@@ -116,7 +123,7 @@ std::string parse_keyspace(std::span<const std::string_view> words, uint32_t rep
 }
 
 std::string keyspace_text(const Keyspace& keyspace) {
-  std::string text = keyspace.pattern;
+  std::string text(key_name(keyspace.pattern));
   if (keyspace.copies != 0) {
     text += " n " + std::to_string(keyspace.copies);
   }
@@ -134,6 +141,9 @@ std::string keyspace_text(const Keyspace& keyspace) {
   }
   if (keyspace.ttl_ms != 0) {
     text += " ttl " + std::to_string(keyspace.ttl_ms);
+  }
+  if (keyspace.together) {
+    text += " together " + std::to_string(*keyspace.together);
   }
   return text;
 }

@@ -13,7 +13,7 @@ namespace kindred {
 /// `replicas`: the N of a keyspace without one. Empty, or what is wrong, and then `keyspace` is
 /// untouched.
 [[nodiscard]] std::string parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
-                                         Keyspace* keyspace);
+                                         Keyspace* keyspace, DatabaseId database = 0);
 /// The words that parse_keyspace() reads as this keyspace, those left out that change nothing.
 [[nodiscard]] std::string keyspace_text(const Keyspace& keyspace);
 

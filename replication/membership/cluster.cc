@@ -69,6 +69,16 @@ bool is_valid(const StagedChange& change) {
          (change.kind == ChangeKind::kJoin || change.node != 0);
 }
 
+bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
+  DatabaseSet numbers = 0;
+  for (const Database& database : databases) {
+    if (database.number < kDatabases && database.flush_stamp <= flush_stamp) {
+      numbers |= only_database(database.number);
+    }
+  }
+  return databases.empty() || (databases.size() == kDatabases && numbers == kAllDatabases);
+}
+
 }  // namespace
 
 const Member* ClusterDocument::find_member(NodeId id) const {
@@ -139,6 +149,11 @@ std::string address_text(const Address& address) {
   return (is_ipv6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
 }
 
+DatabaseId ClusterDocument::database_numbered(uint8_t number) const {
+  const auto found = std::ranges::find(databases, number, &Database::number);
+  return databases.empty() ? number : static_cast<DatabaseId>(found - databases.begin());
+}
+
 std::string id_text(uint64_t id) {
   static constexpr char kDigits[] = "0123456789abcdef";
   std::string text(16, '0');
@@ -172,6 +187,8 @@ bool is_valid(const ClusterDocument& document) {
          are_valid(document.moves, document.ring, ids) && document.staged.size() <= kStagedMax &&
          document.ancestors.size() <= kAncestorsMax && kindred::is_valid(document.keyspaces) &&
          are_valid(document.layers, document.ring) && are_valid(document.users) &&
+         are_valid(document.databases, document.flush_stamp) &&
+         kindred::is_valid(document.regrouping.other) &&
          std::ranges::all_of(document.staged, [](const auto& each) { return is_valid(each); }) &&
          (document.epochs.empty() || document.epochs.size() == document.ring.partition_count());
 }

@@ -96,6 +96,28 @@ struct Layer {
   friend bool operator==(const Layer&, const Layer&) = default;
 };
 
+struct Database {
+  uint8_t number = 0;     // by which SELECT finds it
+  Stamp flush_stamp = 0;  // what is stamped at or below it is dead
+  friend bool operator==(const Database&, const Database&) = default;
+};
+
+/// A change of keyspaces under way that gives keys other slots (docs/design/together.md).
+struct Regrouping {
+  enum class Phase : uint8_t {
+    kNone = 0,
+    kClosing,   // requests for these keys wait, until none is left at their old places
+    kCarrying,  // requests go to the new places, each once its key was carried there
+  };
+  Phase phase = Phase::kNone;
+  uint64_t since_epoch = 0;  // tells it from others
+  NodeId driver = 0;         // sees it through, as long as it is up
+  Keyspaces other;           // kClosing: those to come; kCarrying: those before
+
+  bool is_under_way() const { return phase != Phase::kNone; }
+  friend bool operator==(const Regrouping&, const Regrouping&) = default;
+};
+
 /// What a majority commits, as one versioned whole.
 struct ClusterDocument {
   ClusterId cluster_id = 0;
@@ -109,6 +131,7 @@ struct ClusterDocument {
   std::vector<uint64_t>
       epochs;  // by partition: the epoch in which its owners or phase last changed
   std::vector<StagedChange> staged;
+  /// Grows whenever the document makes records dead. No database has a higher one.
   Stamp flush_stamp = 0;
   std::vector<TagKey> tag_keys;     // the first one signs, all are accepted
   std::vector<Ancestor> ancestors;  // oldest first; where generations were forced
@@ -117,6 +140,9 @@ struct ClusterDocument {
   /// its keyspace goes: its lists become those of the keys around it (docs/design/keyspaces.md).
   std::vector<Layer> layers;
   std::vector<CommittedUser> users;  // by name, none twice
+  /// By DatabaseId. Empty: each has its id for a number, and `flush_stamp`.
+  std::vector<Database> databases;
+  Regrouping regrouping;
   friend bool operator==(const ClusterDocument&, const ClusterDocument&) = default;
 
   /// Null where there is none. Good as long as the document is neither changed nor moved.
@@ -128,6 +154,11 @@ struct ClusterDocument {
   uint64_t epoch_of(PartitionIndex partition) const {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
+  Database database(DatabaseId id) const {
+    return databases.empty() ? Database{id, flush_stamp} : databases[id];
+  }
+  /// `number` < kDatabases.
+  DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
   /// N of a layer's keys, as wanted: owners may be fewer, or others while they move there.
   uint32_t replicas_of_layer(uint32_t layer) const;

@@ -8,13 +8,14 @@
 
 namespace kindred {
 
-bool Flushes::begin(FlushId id, FlushToken token, std::vector<NodeId> members,
-                    uint64_t deadline_us) {
+bool Flushes::begin(FlushId id, FlushToken token, DatabaseSet databases,
+                    std::vector<NodeId> members, uint64_t deadline_us) {
   if (states_.size() >= kFlushesMax || states_.contains(id)) {
     return false;
   }
   State& state = states_[id];
   state.token = token;
+  state.databases = databases;
   state.deadline_us = deadline_us;
   state.members.insert(members.begin(), members.end());
   state.awaited = state.members;
@@ -51,7 +52,8 @@ std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at,
   }
   state.phase = Phase::kCommitting;
   // A stamp in the millisecond after the highest clock is above whatever any member issues now.
-  return Collected{at->first, std::max(state.highest + 1, stamp_at_ms(state.clock_most_ms + 1))};
+  return Collected{at->first, std::max(state.highest + 1, stamp_at_ms(state.clock_most_ms + 1)),
+                   state.databases};
 }
 
 std::vector<NodeId> Flushes::committed(FlushId id, std::string_view error,

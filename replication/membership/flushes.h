@@ -37,12 +37,13 @@ class Flushes {
   struct Collected {
     FlushId id = 0;
     Stamp flush_stamp = 0;
+    DatabaseSet databases = kAllDatabases;
   };
 
   /// `id` is new; `members` are those that are up, this node included. False where too many run
   /// already.
-  [[nodiscard]] bool begin(FlushId id, FlushToken token, std::vector<NodeId> members,
-                           uint64_t deadline_us);
+  [[nodiscard]] bool begin(FlushId id, FlushToken token, DatabaseSet databases,
+                           std::vector<NodeId> members, uint64_t deadline_us);
   /// A member's answer in the first phase. Once all have answered: what to commit; or nothing, with
   /// the flush over and in `finished`.
   std::optional<Collected> stamp_answered(FlushId id, NodeId member, Stamp highest,
@@ -60,6 +61,7 @@ class Flushes {
   enum class Phase : uint8_t { kCollecting, kCommitting, kAwaiting };
   struct State {
     FlushToken token = 0;
+    DatabaseSet databases = kAllDatabases;
     Phase phase = Phase::kCollecting;
     std::set<NodeId> members;
     std::set<NodeId> awaited;

@@ -108,8 +108,8 @@ class Membership {
   void clear_gossip();
   /// A member goes by a newer document than this node: asks it for that.
   void want_document(NodeId from, LocalTime now);
-  /// FLUSHALL; MembershipPorts::flush_done() brings the outcome, perhaps within the call.
-  void request_flush(FlushToken token, LocalTime now);
+  /// FLUSHALL, FLUSHDB; MembershipPorts::flush_done() brings the outcome, perhaps within the call.
+  void request_flush(FlushToken token, LocalTime now, DatabaseSet databases = kAllDatabases);
   /// Call at next_deadline_us() or later; more calls do no harm.
   void tick(LocalTime now);
   /// On the clock of LocalTime::mono_us; Liveness::kNever where nothing is due. While nothing goes

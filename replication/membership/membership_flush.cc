@@ -1,11 +1,13 @@
 #include <algorithm>
+#include <memory>
 #include <utility>
 
+#include "replication/membership/key_edits.h"
 #include "replication/membership/membership.h"
 
 namespace kindred {
 
-void Membership::request_flush(FlushToken token, LocalTime now) {
+void Membership::request_flush(FlushToken token, LocalTime now, DatabaseSet databases) {
   if (!is_member() || !is_running()) {
     ports_.flush_done(token, "LOADING this node is not a member of a cluster yet");
     return;
@@ -24,7 +26,7 @@ void Membership::request_flush(FlushToken token, LocalTime now) {
   }
   const FlushId id = ports_.random();
   const uint64_t deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  if (!flushes_.begin(id, token, std::move(live), deadline_us)) {
+  if (!flushes_.begin(id, token, databases, std::move(live), deadline_us)) {
     ports_.flush_done(token, "TRYAGAIN too many FLUSHALL at a time, nothing was flushed");
     return;
   }
@@ -119,16 +121,15 @@ void Membership::take_stamp_answer(FlushId id, NodeId member, Stamp highest, uin
 void Membership::commit_flush(const Flushes::Collected& collected, LocalTime now) {
   Wish flush;
   flush.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  flush.apply = [stamp = collected.flush_stamp](ClusterDocument* next) -> std::string {
-    if (next->flush_stamp < stamp) {
-      next->flush_stamp = stamp;
-      // A node that nobody waits for, and that has not heard of it, finds no quorum without it.
-      next->epochs.assign(next->ring.partition_count(), next->epoch);
-    }
+  // Above the flush's own stamp where that of another database was committed first.
+  const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
+  flush.apply = [collected, awaited](ClusterDocument* next) -> std::string {
+    flush_databases(collected.databases, collected.flush_stamp, next);
+    *awaited = next->databases.empty() ? collected.flush_stamp : next->flush_stamp;
     return {};
   };
-  flush.done = [this, collected](std::string_view error, uint64_t /*epoch*/) {
-    flush_committed(collected.id, collected.flush_stamp, error);
+  flush.done = [this, collected, awaited](std::string_view error, uint64_t /*epoch*/) {
+    flush_committed(collected.id, *awaited, error);
   };
   wish(std::move(flush), now);
 }

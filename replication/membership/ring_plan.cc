@@ -402,7 +402,7 @@ std::string add_layers(ClusterDocument* given) {
       std::string error = "ERR at most " + std::to_string(most_layers - 1) +
                           " patterns can have had an n of their own:";
       for (const std::string& pattern : patterns) {
-        error += " " + pattern;
+        error.append(" ").append(key_name(pattern));
       }
       return error + " have, as far as this cluster has existed";
     }

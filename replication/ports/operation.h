@@ -21,6 +21,10 @@ struct KeyRef {
   uint64_t hash = 0;
   uint16_t slot = 0;
   uint16_t partition = 0;
+  /// Above the KeyRouter, where `key` is a name: the number of its database. Below, where it is a
+  /// full key: 0.
+  uint8_t database = 0;
+  bool is_routed = false;  // above the KeyRouter: the name may not be the full key
   /// 0: the node's copy of the key. Else the hint of it that is kept for that node, which to the
   /// store is another key.
   NodeId hint_for = 0;
@@ -52,6 +56,11 @@ inline bool is_read(OpKind kind) {
   return kind == OpKind::kRead || kind == OpKind::kExplain;
 }
 
+constexpr bool is_write(OpKind kind) {
+  return kind == OpKind::kSet || kind == OpKind::kPut || kind == OpKind::kRemove ||
+         kind == OpKind::kModify;
+}
+
 enum class Modification : uint8_t {
   kNone = 0,
   kSet,               // SET with NX, XX, GET, KEEPTTL; SETNX, GETSET
@@ -66,6 +75,7 @@ enum class Modification : uint8_t {
   kBitfield,          // SETBIT, BITFIELD; value: what encode_bitfield() made, as is the outcome's
   kTransaction,       // EXEC after WATCH; value: what encode_program() made
   kElements,          // on a hash or set; value: what encode_request() made
+  kCarry,  // of a kPut: merges what the key was at its old place (Regrouping); value: that record
 };
 
 /// Bits of Operation::flags.
@@ -89,7 +99,18 @@ inline constexpr uint16_t kWantAnswer = 1024;
 inline constexpr uint16_t kWithoutValues = 2048;
 // kModify of elements, which it takes: where others have waited for the key it finds nothing.
 inline constexpr uint16_t kBehindOthers = 4096;
+// Of a write: Outcome::effects is wanted.
+inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag
+
+/// Bits of Outcome::effects: what a write did that its reply does not show, for keyspace events.
+namespace effect {
+inline constexpr uint8_t kCreated = 1;    // the key was not there
+inline constexpr uint8_t kRemoved = 2;    // it is not there any more
+inline constexpr uint8_t kOnTheSide = 4;  // XADD trimmed; a read or a claim made its consumer
+inline constexpr uint8_t kUnchanged = 8;  // bits were set to what they were
+inline constexpr unsigned kShift = 4;     // where they stand among an outcome's flags on the wire
+}  // namespace effect
 
 /// Quorum of one request. kAsConfigured: the directive, capped at the number of members; a number
 /// given on the command is not capped.
@@ -146,6 +167,7 @@ enum class OutcomeCode : uint8_t {
   kStorageReadOnly,  // the same where its device lets nothing be written
   kTooManyElements,  // a collection would have more than kElementsMax; nothing applied
   kMembersTooOld,    // an owner is of a version that can't run it; nothing applied
+  kKeyMoves,  // it has not reached its new place (Regrouping); nothing applied. Never between nodes
 };
 
 /// The parts of a quorum: any copies, primaries, synced copies.
@@ -170,6 +192,7 @@ struct Outcome {
   bool has_value = false;    // value is meaningful (else nil)
   bool applied = false;      // a modification changed something (SET NX, EXPIRE: 1 or 0)
   bool is_answered = false;  // kWantAnswer: `integer` or `value` is the answer
+  uint8_t effects = 0;       // kWantEffects
   int64_t integer = 0;       // DEL count, INCR result, APPEND length, copies (kSpread)
   Dot dot;                   // the write's own dot, zero where nothing was written
   Value value;  // the old value (kReturnOld, GETDEL), INCRBYFLOAT's result, see kWantResolved

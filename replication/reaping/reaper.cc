@@ -98,7 +98,10 @@ void Reaper::go_on(Now now) {
   while (drive_.phase == Phase::kIdle && !due_.empty()) {
     const uint16_t partition = due_.front();
     due_.pop_front();
-    begin(partition, now);
+    // A tombstone at a key's new place keeps out what is carried there once more.
+    if (!core_.cluster().regrouping.is_under_way()) {
+      begin(partition, now);
+    }
   }
   if (is_cycle_ && drive_.phase == Phase::kIdle) {
     is_cycle_ = false;
@@ -210,7 +213,7 @@ std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return std::nullopt;  // whoever reads the key puts it aside
   }
-  core_.filter(state);
+  core_.filter(entry.key, state);
   const LiveMark mark = live_mark(state);
   if (!mark.written) {
     return std::nullopt;

@@ -135,7 +135,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
       return core_.quarantine(entry.key);
     }
-    core_.filter(state);
+    core_.filter(entry.key, state);
     if (state.is_newer_than(copy.empties_to) && !KINDRED_BUG(behind_copy_loses_new_writes)) {
       emptying_place_.go_behind(entry.key);
       continue;

@@ -349,7 +349,7 @@ void RoundVoter::on_loaded(uint64_t id, LoadStatus status, const State& state, N
   }
   if (status == LoadStatus::kLoaded) {
     State held = state;
-    core_.filter(held);
+    core_.filter(call->items[index].key.ref(), held);
     take_item(*call, index, held, now);
   } else {
     call->has_failed = true;

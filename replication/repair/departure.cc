@@ -176,7 +176,7 @@ void Departure::hand_over(Leaving& leaving, const RangeEntry& entry) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return;  // damaged since it was read: a check of the engine puts such records aside
   }
-  const bool partly_flushed = core_.filter(state);
+  const bool partly_flushed = core_.filter(entry.key, state);
   if (state.never_written()) {
     return;
   }
@@ -296,7 +296,7 @@ bool Departure::erase(const RangeEntry& entry, Now now) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return true;
   }
-  core_.filter(state);
+  core_.filter(entry.key, state);
   return core_.commit(entry.key, live_mark(state), LiveMark{}, std::string_view(),
                       Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }

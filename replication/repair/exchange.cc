@@ -294,7 +294,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry) {
     core_.quarantine(entry.key);
     return false;
   }
-  core_.filter(state);
+  core_.filter(entry.key, state);
   const Digest mine = tree_digest(state);
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
     const PeerKey& theirs = exchange.page[exchange.compared];

@@ -53,7 +53,7 @@ void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, No
     return fail(*exchange);
   }
   State held = state;
-  core_.filter(held);
+  core_.filter(key->key.ref(), held);
   const std::string record = std::move(key->record);
   merge_in(*key, *exchange, held, record, now);
 }
@@ -70,7 +70,7 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
     ++core_.metrics.damaged_records_received;
     return fail(exchange);
   }
-  core_.filter(incoming);
+  core_.filter(ref, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   if (core_.is_reaped(ref, incoming)) {
     incoming.clear();  // the peer has not done yet what was agreed
@@ -90,6 +90,7 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
     if (status == StoreStatus::kFailed) {
       return fail(exchange);
     }
+    core_.news.note_arrival(ref, 0, now);
     key.is_storing = status == StoreStatus::kPending;
   }
   if (is_news_there) {

@@ -320,7 +320,7 @@ void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const St
     fill.failed = true;
     return;
   }
-  core_.filter(incoming);
+  core_.filter(key, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   // What a write under way is to store may yet be refused, when this copy would be whole without
   // it: it is stored again, which ends behind that.
@@ -376,7 +376,7 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   key.key = load.key;
   if (status == LoadStatus::kLoaded) {
     State held = state;
-    core_.filter(held);
+    core_.filter(key, held);
     merge_into(load.partition, *fill, key, held, load.record, now);
   } else {
     fill->failed = true;

@@ -236,7 +236,7 @@ void Handoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   const Digest raw = digest(state);
   const Round clean = state.round;
   state.round = 0;
-  core_.filter(state);
+  core_.filter(entry.key, state);
   if (state.never_written()) {
     core_.erase_hint(entry.key, mark, HintEnd::kSuperseded);
     return;

@@ -11,15 +11,17 @@ constexpr uint32_t kSweepPageBytesMax = 4U << 20;
 
 }  // namespace
 
-void Sweep::start() {
+void Sweep::start(DatabaseSet databases) {
   partitions_.clear();
   request_ = 0;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
+    // What an earlier sweep has counted in part begins again too.
+    const DatabaseSet anew = databases | (copy.sweep ? copy.sweep->counts_anew : 0);
     copy.sweep.reset();
     if (copy.state != CopyState::kNone) {
-      copy.count.reset();
-      copy.sweep.emplace().counts_anew = true;
+      copy.count.reset(anew);
+      copy.sweep.emplace().counts_anew = anew;
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }
@@ -39,7 +41,7 @@ void Sweep::count_anew(uint16_t partition) {
     }
     return;
   }
-  copy.sweep.emplace().counts_anew = true;
+  copy.sweep.emplace().counts_anew = kAllDatabases;
   if (!was_sweeping) {
     partitions_.insert(partitions_.begin(), partition);
   }
@@ -91,11 +93,13 @@ bool Sweep::take(const RangeEntry& entry, SweepTrack& track, Now now) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return true;  // whoever reads the key puts it aside
   }
-  core_.filter(state);
+  core_.filter(entry.key, state);
   if (!state.never_written()) {
-    if (track.counts_anew) {
+    const DatabaseId database = database_of(entry.key.key);
+    if (has_database(track.counts_anew, database)) {
       core_.copies.at(entry.key.partition)
-          .count.change(LiveMark(), live_mark(state), now.cluster_ms);
+          .count.of(database)
+          .change(LiveMark(), live_mark(state), now.cluster_ms);
     }
     return true;
   }
@@ -114,7 +118,7 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   }
   Copy& copy = core_.copies.at(partitions_.back());
   SweepTrack& track = *copy.sweep;
-  if (copy.state == CopyState::kNone && track.counts_anew) {
+  if (copy.state == CopyState::kNone && track.counts_anew != 0) {
     end_partition();  // the copy went meanwhile, with all that it held
     return;
   }

@@ -14,8 +14,8 @@ class Sweep {
  public:
   explicit Sweep(ShardCore& core) : core_(core) {}
 
-  /// A flush: goes over all copies, whose counts begin at nothing.
-  void start();
+  /// A flush: goes over all copies, whose counts of these databases begin at nothing.
+  void start(DatabaseSet databases);
   /// Goes over one copy, which was found to hold something dead; its count stays.
   void add(uint16_t partition);
   /// Goes over one copy, whose count begins at nothing: it was found to be wrong, or some of the

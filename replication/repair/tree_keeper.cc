@@ -123,7 +123,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       partition_ = kNone;
       return;
     }
-    core_.filter(state);
+    core_.filter(entry.key, state);
     tree.building()->add({entry.key.slot, entry.key.hash}, tree_digest(state));
   }
   if (done) {

@@ -70,7 +70,7 @@ void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
-    core_.filter(hints.state);
+    core_.filter(message.key, hints.state);
     return answer_from_hints(from, message, hints.state);
   }
   if (status != LoadStatus::kPending) {
@@ -118,7 +118,7 @@ void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) 
   }
   if (status == LoadStatus::kLoaded) {
     State held = state;
-    core_.filter(held);
+    core_.filter(task->key.ref(), held);
     answer_from_hints(task->from, task->fetch, held);
   } else {
     fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);

@@ -245,6 +245,7 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     acknowledge(from, told);
   }
   for (const KeyRef& key : keys) {
+    core_.news.note_arrival(key, message.dot.stamp, now);
     turns_.wrote(key, message.dot, now);
   }
 }

@@ -165,11 +165,11 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
     ++core_.metrics.damaged_records_received;
     return AckStatus::kRefused;
   }
-  if (state.highest_stamp() <= core_.cluster().flush_stamp) {
+  if (state.highest_stamp() <= core_.dead().up_to(key)) {
     incoming->is_flushed = true;
     return AckStatus::kRefused;
   }
-  incoming->is_changed = core_.filter(state) || state.round != 0;
+  incoming->is_changed = core_.filter(key, state) || state.round != 0;
   state.round = 0;
   core_.clock.observe(now.cluster_ms, state.highest_stamp());
   if (key.hint_for == 0 && core_.is_reaped(key, state)) {
@@ -242,6 +242,10 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   if (message.id == 0 && includes(held, incoming.state)) {
     return;  // nobody waits, and nothing is new
   }
+  if (core_.news.wants_late && !includes(held, incoming.state)) [[unlikely]] {
+    core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
+                            now);
+  }
   Task& task = table_.make();
   task.kind = Task::Kind::kStoring;
   task.from = from;
@@ -262,7 +266,7 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
   }
   State& merged = incoming.state;
   State current = held;
-  core_.filter(current);
+  core_.filter(message.key, current);
   ReplicateAck ack = ack_of(message, current);
   if (KINDRED_BUG(hint_acked_before_store)) {
     acknowledge(from, ack);
@@ -353,7 +357,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   const bool is_hint = task->key.ref().hint_for != 0;
   State held = state;
   if (!is_hint) {
-    core_.filter(held);
+    core_.filter(task->key.ref(), held);
   }
   const bool is_fetch = task->kind == Task::Kind::kFetch;
   const auto agreed = is_hint ? Agreement::kSame

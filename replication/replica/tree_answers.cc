@@ -112,7 +112,7 @@ void TreeAnswers::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry
       reply.status = FetchStatus::kFailed;
       break;
     }
-    core_.filter(state);
+    core_.filter(entry.key, state);
     digests_.push_back({entry.key, tree_digest(state)});
   }
   if (reply.status == FetchStatus::kOk) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/core/actor_succession.h"
 
 namespace kindred {
 
@@ -44,7 +45,8 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       tree_answers_(core_),
       anti_entropy_(core_),
       reaper_(core_),
-      waits_(core_, loads_) {}
+      waits_(core_, loads_),
+      expiry_(core_) {}
 
 void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyState fresh_copies,
                         Now now) {
@@ -56,6 +58,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   for (uint32_t p = 0; p < known_before; ++p) {
     steps_before[p] = core_.epoch(static_cast<uint16_t>(p));
   }
+  const DeadRecords dead_before = core_.dead();
   core_.set_cluster(std::move(cluster));
   const bool has_split = !is_first && core_.copies.size() > known_before;
   if (has_split) {
@@ -83,7 +86,9 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   if (flushed) {
     core_.has_unfit_tree = true;
     core_.clock.observe(stamp_unix_ms(core_.cluster().flush_stamp), core_.cluster().flush_stamp);
-    sweep_.start();
+    const DatabaseSet databases = core_.dead().changed_since(dead_before);
+    sweep_.start(databases);
+    expiry_.on_flush(databases, now);
   }
   if (any_changed && !is_first) {
     core_.ports.copies_changed();
@@ -144,6 +149,10 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
       copy.state = fresh_copies;
     } else if (!arrives && before == CopyState::kArriving) {
       copy.state = CopyState::kFilling;  // the document came on before this copy was whole
+    }
+    if (is_new_step && cluster.regrouping.phase == Regrouping::Phase::kCarrying) {
+      // A carried key may bring dots of this copy. A new write must not cover them unseen.
+      copy.actor = successor_of(copy.actor);
     }
     const bool is_kept = was_held && !(arrives && is_new_step);
     if (!is_kept && !(copy.actor != 0 && KINDRED_BUG(actor_kept_on_regain))) {
@@ -262,6 +271,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case IdKind::kTreeAnswer:
     case IdKind::kLoad:
     case IdKind::kLateWrite:
+    case IdKind::kExpiry:
       return;  // they wait for no store
   }
 }
@@ -291,8 +301,8 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
   if (shown != nullptr) {
     State before = lost;
     State after = *shown;
-    core_.filter(before);
-    core_.filter(after);
+    core_.filter(key, before);
+    core_.filter(key, after);
     core_.copies.note_change(key, live_mark(before), live_mark(after), now.cluster_ms);
   }
 }
@@ -327,6 +337,7 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kBatch:
     case IdKind::kLookedWrite:
     case IdKind::kLateWrite:
+    case IdKind::kExpiry:
       return;  // they load nothing by themselves
   }
 }
@@ -387,6 +398,8 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
       return scanner_.on_range_read(token, ok, entries, done, now);
     case IdKind::kSweep:
       return sweep_.on_range_read(token, ok, entries, done, now);
+    case IdKind::kExpiry:
+      return expiry_.on_range_read(token, ok, entries, done, now);
     case IdKind::kDepartureRead:
       return departure_.on_range_read(token, ok, entries, done, now);
     case IdKind::kHandoffRead:
@@ -481,7 +494,7 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     return true;
   }
   State current = state;
-  core_.filter(current);
+  core_.filter(key, current);
   if (current.never_written()) {
     sweep_.add(key.partition);
     return false;
@@ -491,7 +504,7 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     copy.tree.deepen(core_.tree_level_max());
   }
   const LiveMark mark = live_mark(current);
-  copy.count.change(LiveMark{}, mark, now.cluster_ms);
+  copy.count.of(database_of(key.key)).change(LiveMark{}, mark, now.cluster_ms);
   copy.tree.change({key.slot, key.hash}, 0, mark.digest);
   return true;
 }

@@ -11,6 +11,7 @@
 #include "replication/core/copies.h"
 #include "replication/core/key_loads.h"
 #include "replication/core/shard_core.h"
+#include "replication/expiry/expiry_watch.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
@@ -101,6 +102,21 @@ class Shard {
       waits_.wake(now);
     }
   }
+  /// Which CopyNews are gathered from now on. Once the records were counted.
+  void want_news(bool of_expiry, bool of_late_writes, Now now) {
+    expiry_.turn(of_expiry, now);
+    core_.news.wants_late = of_late_writes;
+  }
+  /// Call every kExpiryLookMs while news of expiry are wanted.
+  void look_for_expired(Now now) { expiry_.look(now); }
+  static constexpr uint64_t kExpiryLookMs = 50;
+  /// What has gathered. While any are wanted the driver empties it once a turn.
+  CopyNews& news() {
+    expiry_.tell_replaced();
+    return core_.news;
+  }
+  /// Whether dead records are being erased, and keys counted anew.
+  bool is_sweeping() const { return sweep_.active(); }
   /// Lets go what is old enough of deleted and expired keys, where all owners agree; the driver
   /// calls it as often as start_anti_entropy(), and every few seconds where that is off. While a
   /// cycle is under way, a call changes nothing.
@@ -225,6 +241,7 @@ class Shard {
   AntiEntropy anti_entropy_;
   Reaper reaper_;
   KeyWaits waits_;
+  ExpiryWatch expiry_;
   bool could_go_ = false;
 };
 

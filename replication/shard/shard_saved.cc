@@ -26,7 +26,7 @@ std::optional<SavedCopy> Shard::saved_copy(uint16_t partition) {
   if (saved.keys != 0) {
     saved.leaves = copy.tree.tree().leaves();
   }
-  saved.count = copy.count.figures();
+  copy.count.save(&saved);
   return is_sound(saved) ? std::optional(std::move(saved)) : std::nullopt;
 }
 
@@ -44,7 +44,7 @@ bool Shard::restore_copy(uint16_t partition, SavedCopy&& saved) {
   copy.tree.restore(MerkleTree::restored(slots, std::move(saved.leaves), saved.keys));
   core_.has_unfit_tree = true;
   tree_keeper_.note_unchecked();
-  copy.count.restore(saved.count);
+  copy.count.restore(saved);
   ++core_.metrics.restored_copies;
   return true;
 }

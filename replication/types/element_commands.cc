@@ -499,6 +499,7 @@ size_t count_elements(const State& state, uint8_t type, uint64_t now_ms) {
 }
 
 std::string_view encoding_of_elements(const State& state, uint8_t type, uint64_t now_ms) {
+  constexpr size_t kPackedFieldsMax = 512;
   if (type == kTypeStream) {
     return "stream";
   }
@@ -514,7 +515,8 @@ std::string_view encoding_of_elements(const State& state, uint8_t type, uint64_t
     return are_integers && all.size() <= kIntegersMax ? "intset" : "hashtable";
   }
   const bool is_packed =
-      all.size() <= kPackedElementsMax && std::all_of(all.begin(), all.end(), [](const auto& one) {
+      all.size() <= (type == kTypeSortedSet ? kPackedElementsMax : kPackedFieldsMax) &&
+      std::all_of(all.begin(), all.end(), [](const auto& one) {
         return one.name.size() <= kPackedBytesMax && one.value.size() <= kPackedBytesMax;
       });
   return is_packed ? "listpack" : type == kTypeSortedSet ? "skiplist" : "hashtable";

@@ -128,6 +128,9 @@ Mutation mutate_bitfield(const Operation& operation, const Sibling* old,
   bytes.resize(size, '\0');
   const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
   Mutation result = write_value(Value::copied(bytes), old != nullptr ? old->expire_at_ms : 0);
+  if (operation.has_flag(op_flag::kWantEffects) && old != nullptr && old->value.bytes() == bytes) {
+    result.outcome.effects = effect::kUnchanged;
+  }
   result.outcome.value = Value::copied(encode_results(results));
   result.outcome.has_value = true;
   return result;

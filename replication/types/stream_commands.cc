@@ -87,7 +87,9 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
   if (over > 0) {
     take_off(over, stream, &change);
   }
-  return carried_out(change, answer_of(bytes_of(*id)), state, now_ms, limits);
+  Outcome outcome = answer_of(bytes_of(*id));
+  outcome.effects = over > 0 ? effect::kOnTheSide : 0;
+  return carried_out(change, std::move(outcome), state, now_ms, limits);
 }
 
 Outcome trim_entries(const ElementRequest& request, State* state, uint64_t now_ms,

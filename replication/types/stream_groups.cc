@@ -234,6 +234,7 @@ class GroupWrite {
     return flawed(stream_.exists ? StreamFlaw::kNoGroup : StreamFlaw::kNoKey);
   }
   Outcome done(Outcome outcome) {
+    outcome.effects = has_new_consumer_ ? effect::kOnTheSide : 0;
     return carried_out(change_, std::move(outcome), state_, now_ms_, limits_);
   }
 
@@ -249,7 +250,10 @@ class GroupWrite {
     return done(std::move(outcome));
   }
 
-  void see_consumer() { change_.put_consumer(name_, consumer(), now_ms_); }
+  void see_consumer() {
+    has_new_consumer_ = !group_.consumers.contains(consumer());
+    change_.put_consumer(name_, consumer(), now_ms_);
+  }
 
   const PendingEntry* find_pending(const StreamId& id) const {
     const auto found = std::lower_bound(
@@ -334,6 +338,7 @@ class GroupWrite {
   const MutationLimits& limits_;
   Stream stream_;
   std::string_view name_;
+  bool has_new_consumer_ = false;
   StreamGroup group_;  // as it becomes
   StreamChange change_;
   bool has_changed_ = false;

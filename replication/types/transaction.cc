@@ -71,7 +71,8 @@ void put_outcome(std::string* out, const Outcome& outcome) {
   const Sibling* found = outcome.state.siblings.empty() ? nullptr : &outcome.state.siblings.front();
   put(out, static_cast<uint8_t>(outcome.code));
   put(out, static_cast<uint8_t>((outcome.has_value ? 1 : 0) | (outcome.applied ? 2 : 0) |
-                                (found != nullptr ? 4 : 0) | (outcome.is_answered ? 8 : 0)));
+                                (found != nullptr ? 4 : 0) | (outcome.is_answered ? 8 : 0) |
+                                outcome.effects << effect::kShift));
   put(out, outcome.integer);
   put(out, found != nullptr ? found->expire_at_ms : 0);
   put(out, found != nullptr ? found->dot.stamp : Stamp{0});
@@ -87,6 +88,7 @@ bool take_outcome(Taker& taker, Outcome* outcome) {
   outcome->has_value = (flags & 1U) != 0;
   outcome->applied = (flags & 2U) != 0;
   outcome->is_answered = (flags & 8U) != 0;
+  outcome->effects = flags >> effect::kShift;
   outcome->integer = taker.take<int64_t>();
   Sibling found;
   found.expire_at_ms = taker.take<uint64_t>();
@@ -102,7 +104,7 @@ bool take_outcome(Taker& taker, Outcome* outcome) {
   if (has_found) {
     outcome->state.siblings.push_back(found);
   }
-  return taker.ok() && flags < 16 && code <= static_cast<uint8_t>(OutcomeCode::kMembersTooOld);
+  return taker.ok() && code <= static_cast<uint8_t>(OutcomeCode::kMembersTooOld);
 }
 
 }  // namespace

@@ -67,6 +67,18 @@ void Workspace::move_end(uint64_t end_ms) {
 }
 
 Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
+  const bool wants_effects = action.has_flag(op_flag::kWantEffects);
+  const bool was_there = wants_effects && value() != nullptr;
+  Outcome outcome = compute(action, limits);
+  if (!wants_effects) {
+    outcome.effects = 0;  // nodes of the version before can't read them
+  } else if (was_there != (value() != nullptr)) {
+    outcome.effects |= was_there ? effect::kRemoved : effect::kCreated;
+  }
+  return outcome;
+}
+
+Outcome Workspace::compute(const Operation& action, const MutationLimits& limits) {
   if (action.kind == OpKind::kRead) {
     Outcome outcome;
     const Sibling* shown = value();

@@ -55,6 +55,7 @@ class Workspace {
   uint64_t end_moved_ms() const { return end_moved_ms_; }
 
  private:
+  Outcome compute(const Operation& action, const MutationLimits& limits);
   const Sibling* value_at(uint64_t now_ms) const;
   bool has_collection() const;
   void drop_beside();

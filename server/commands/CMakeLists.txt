@@ -1,6 +1,7 @@
 # A command has one home: its row, its arguments and its replies.
 kindred_library(kindred_commands
-  SOURCES acl.cc backup.cc bitmaps.cc client_modes.cc clients.cc cluster.cc config.cc connection.cc dump.cc elements.cc
+  SOURCES acl.cc backup.cc bitmaps.cc client_modes.cc client_tracking.cc clients.cc cluster.cc config.cc connection.cc
+          databases.cc dump.cc elements.cc
           exec.cc families.cc gather.cc functions.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc introspection.cc keys.cc keyspaces.cc
           key_wait.cc latency.cc lcs.cc library_load.cc list_pops.cc lists.cc memory.cc monitor.cc move_element.cc moves.cc options.cc pause.cc
           places.cc pop_first.cc pubsub.cc read.cc ring.cc ring_changes.cc ring_status.cc running_scripts.cc save.cc scan.cc scores.cc

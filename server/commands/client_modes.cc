@@ -57,38 +57,6 @@ void run_client_notouch(Call& call) {
   }
 }
 
-void run_client_tracking(Call& call) {
-  if (is_word(call.arg(2), "off")) {
-    call.reply().ok();
-  } else if (is_word(call.arg(2), "on")) {
-    call.error("ERR client-side caching is not there yet");
-  } else {
-    call.error(error_text::kSyntax);
-  }
-}
-
-void run_client_trackinginfo(Call& call) {
-  ReplyWriter& reply = call.reply();
-  reply.map(3);
-  reply.bulk("flags");
-  reply.set(1);
-  reply.bulk("off");
-  reply.bulk("redirect");
-  reply.integer(-1);
-  reply.bulk("prefixes");
-  reply.array(0);
-}
-
-void run_client_getredir(Call& call) {
-  call.reply().integer(-1);
-}
-
-void run_client_caching(Call& call) {
-  call.error(
-      "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
-      "OPTOUT mode enabled");
-}
-
 void run_client_unblock(Call& call) {
   const bool has_reason = call.arg_count() == 4;
   if (call.arg_count() > 4) {

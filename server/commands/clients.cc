@@ -1,5 +1,3 @@
-#include "server/session/client_list.h"
-
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -11,6 +9,7 @@
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
+#include "server/session/client_list.h"
 
 namespace kindred {
 
@@ -256,7 +255,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Refused, as the connection tracks nothing.",
+     .summary = "Says whether the keys of the next command are tracked.",
      .syntax = "<YES | NO>"},
     {.name = "client|getname",
      .id = CommandId::kClientGetname,
@@ -277,7 +276,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Answers -1: the connection tracks nothing."},
+     .summary = "Answers the client that invalidations go to; 0: this one; -1: it tracks nothing."},
     {.name = "client|help",
      .id = CommandId::kClientHelp,
      .run = run_help,
@@ -408,13 +407,14 @@ constexpr CommandSpec kClientSubcommands[] = {
     {.name = "client|tracking",
      .id = CommandId::kClientTracking,
      .run = run_client_tracking,
+     .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Client-side caching: there is none yet, so ON is refused.",
+     .summary = "Client-side caching: tells when keys change, at whichever node.",
      .syntax =
          "<ON | OFF> [REDIRECT client-id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]"},
     {.name = "client|trackinginfo",
@@ -426,7 +426,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Answers that the connection tracks nothing."},
+     .summary = "Answers how the connection tracks keys."},
     {.name = "client|unblock",
      .id = CommandId::kClientUnblock,
      .run = run_client_unblock,

@@ -111,25 +111,13 @@ void run_echo(Call& call) {
 void run_quit(Call& call) {
   call.reply().ok();
   call.session().start_close("");
+  call.hub().tracking().note_closing(call.session());
 }
 
 void run_reset(Call& call) {
   call.session().reset();
   call.slot().suppressed = false;
   call.reply().simple_string("RESET");
-}
-
-void run_select(Call& call) {
-  const auto index = parse_int64(call.arg(1));
-  if (!index) {
-    call.error(error_text::kNotAnInteger);
-  } else if (*index > INT32_MAX || *index < INT32_MIN) {
-    call.error("ERR value is out of range, value must between -2147483648 and 2147483647");
-  } else if (*index != 0) {
-    call.error(error_text::kDbIndexOutOfRange);
-  } else {
-    call.reply().ok();
-  }
 }
 
 void run_auth(Call& call) {
@@ -256,17 +244,6 @@ constexpr CommandSpec kConnectionCommands[] = {
      .since = "6.2.0",
      .complexity = "O(1)",
      .summary = "Puts the connection back to how it was when it was opened."},
-    {.name = "select",
-     .id = CommandId::kSelect,
-     .run = run_select,
-     .arity = 2,
-     .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Chooses the database; there is only 0.",
-     .syntax = "index"},
 };
 
 }  // namespace

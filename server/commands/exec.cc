@@ -10,7 +10,7 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/command/introspection.h"
-#include "protocol/record/key.h"
+#include "protocol/resp/number.h"
 #include "replication/types/transaction.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
@@ -22,7 +22,10 @@ namespace {
 
 constexpr std::string_view kSeveralPartitions =
     "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
-    "one partition; give them a hash tag";
+    "one partition; give them a hash tag, or keep them together by KEYSPACE SET pattern TOGETHER 0";
+constexpr std::string_view kSeveralDatabases =
+    "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
+    "one database";
 constexpr std::string_view kSeveralLayers =
     "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
     "one partition; keys of a keyspace with an n of its own share none with others";
@@ -44,10 +47,10 @@ class CheckThenRun final : public Stages {
   void begin(Call& call) override {
     watched_ = call.session().watches().take();
     std::vector<Operation> reads;
-    for (const auto& [key, seen] : watched_) {
+    for (const WatchedKey& key : watched_) {
       Operation& read = reads.emplace_back();
       read.kind = OpKind::kRead;
-      read.key = make_key(key, call.hub().partitions());
+      read.key = call.hub().layout().client_key(key.database, key.name);
       read.flags = op_flag::kWantState;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
@@ -57,7 +60,7 @@ class CheckThenRun final : public Stages {
         return;
       }
       for (size_t i = 0; i < outcomes.size(); ++i) {
-        if (witness(outcomes[i].state, answered.now_ms()) != watched_[i].second) {
+        if (witness(outcomes[i].state, answered.now_ms()) != watched_[i].witness) {
           transaction.clear();
           answered.reply().null_array();
           return;
@@ -67,7 +70,7 @@ class CheckThenRun final : public Stages {
     });
   }
 
-  std::vector<std::pair<std::string, uint64_t>> watched_;
+  std::vector<WatchedKey> watched_;
 };
 
 /// EXEC of a queue on keys of one partition, the watched ones among them: one read-modify-write,
@@ -80,7 +83,12 @@ class RunAsOne final : public Stages {
   void begin(Call& call) override {
     Session& session = call.session();
     watched_ = session.watches().take();
-    const bool is_recorded = session.record_transaction(&program_.actions);
+    const bool is_recorded =
+        session.record_transaction(&program_.actions) &&
+        // MOVE writes another database, and a SELECT may be refused.
+        std::ranges::all_of(program_.actions, [this](const TransactionProgram::Action& step) {
+          return step.operation.key.database == keys_.front().database;
+        });
     if (watched_.empty() && (!is_recorded || program_.actions.size() < 2)) {
       start_transaction(call);
       return;
@@ -112,9 +120,9 @@ class RunAsOne final : public Stages {
     }
     for (const KeyRef& key : keys_) {
       const auto seen = std::find_if(watched_.begin(), watched_.end(),
-                                     [&](const auto& one) { return one.first == key.key; });
+                                     [&](const auto& one) { return one.is(key); });
       const bool is_watched = seen != watched_.end();
-      program_.keys.push_back({key, is_watched, is_watched ? seen->second : 0});
+      program_.keys.push_back({key, is_watched, is_watched ? seen->witness : 0});
     }
     for (TransactionProgram::Action& step : program_.actions) {
       step.key = place_of(step.operation.key);
@@ -160,7 +168,7 @@ class RunAsOne final : public Stages {
 
   std::string key_;           // the operation's, which may outlive the queue
   std::vector<KeyRef> keys_;  // views of the watched ones, or of the queue
-  std::vector<std::pair<std::string, uint64_t>> watched_;
+  std::vector<WatchedKey> watched_;
   TransactionProgram program_;
 };
 
@@ -171,47 +179,54 @@ struct KeysOfTransaction {
   bool changes_all = false;  // it changes what has no key
   bool reads_all = false;    // or reads it: all before must have been done
   bool are_of_one_partition = true;
+  bool are_of_one_database = true;
   bool have_same_slots = true;  // though perhaps several keyspaces
 };
 
 /// Looks no further than it has to for queues without WATCH.
 class KeyFinder {
  public:
-  KeyFinder(const Watches& watches, const KeyPartitions& partitions)
-      : partitions_(partitions), is_watched_(!watches.empty()) {
-    for (const auto& [key, seen] : watches.all()) {
-      add(key);
+  KeyFinder(const Watches& watches, const KeyLayout& layout)
+      : layout_(layout), is_watched_(!watches.empty()) {
+    for (const WatchedKey& key : watches.all()) {
+      add(key.database, key.name);
     }
   }
 
-  KeysOfTransaction find(const Transaction& transaction) {
+  KeysOfTransaction find(const Transaction& transaction, uint8_t database) {
     transaction.for_each([&](const CommandSpec& spec, const std::vector<std::string>& args) {
+      if (spec.id == CommandId::kSelect) {
+        const int64_t number = parse_int64(args[1]).value_or(-1);
+        database = number >= 0 && number < kDatabases ? static_cast<uint8_t>(number) : database;
+      }
       if (!is_on_keys(spec)) {
         found_.changes_all |= spec.has(CommandFlag::kWrite);
         found_.reads_all |= spec.has(CommandFlag::kReadonly);
         return;
       }
       found_.any_queued = true;
-      for_each_key(spec, args, [&](size_t index) { add(args[index]); });
+      for_each_key(spec, args, [&](size_t index) { add(database, args[index]); });
     });
     return std::move(found_);
   }
 
  private:
-  void add(std::string_view name) {
-    if ((!is_watched_ && !found_.are_of_one_partition) || !names_.insert(name).second) {
+  void add(uint8_t database, std::string_view name) {
+    if ((!is_watched_ && !found_.are_of_one_partition) || !names_.emplace(database, name).second) {
       return;
     }
-    found_.keys.push_back(make_key(name, partitions_));
+    found_.keys.push_back(layout_.client_key(database, name));
     const PartitionIndex first = found_.keys.front().partition;
     const PartitionIndex last = found_.keys.back().partition;
-    found_.are_of_one_partition &= last == first;
-    found_.have_same_slots &= partitions_.first_layer(last) == partitions_.first_layer(first);
+    found_.are_of_one_database &= database == found_.keys.front().database;
+    found_.are_of_one_partition &= lie_together(found_.keys.front(), found_.keys.back());
+    found_.have_same_slots &=
+        layout_.partitions().first_layer(last) == layout_.partitions().first_layer(first);
   }
 
-  const KeyPartitions& partitions_;
+  const KeyLayout& layout_;
   bool is_watched_;
-  std::set<std::string_view> names_;
+  std::set<std::pair<uint8_t, std::string_view>> names_;
   KeysOfTransaction found_;
 };
 
@@ -222,7 +237,9 @@ void refuse_transaction(Call& call, std::string_view error) {
 }
 
 void exec_watched(Call& call, KeysOfTransaction found) {
-  if (found.changes_all || (found.any_queued && !found.are_of_one_partition)) {
+  if (found.any_queued && !found.are_of_one_database) {
+    refuse_transaction(call, kSeveralDatabases);
+  } else if (found.changes_all || (found.any_queued && !found.are_of_one_partition)) {
     refuse_transaction(
         call, found.changes_all || !found.have_same_slots ? kSeveralPartitions : kSeveralLayers);
   } else if (!found.any_queued) {
@@ -260,7 +277,8 @@ void run_exec(Call& call) {
     return;
   }
   transaction.check_access(session.user());
-  KeysOfTransaction found = KeyFinder(session.watches(), call.hub().partitions()).find(transaction);
+  KeysOfTransaction found =
+      KeyFinder(session.watches(), call.hub().layout()).find(transaction, session.database());
   if (session.watches().empty()) {
     exec_unwatched(call, std::move(found));
   } else {

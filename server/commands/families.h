@@ -13,6 +13,7 @@ std::span<const CommandSpec> clients_commands();
 std::span<const CommandSpec> cluster_commands();
 std::span<const CommandSpec> config_commands();
 std::span<const CommandSpec> connection_commands();
+std::span<const CommandSpec> databases_commands();
 std::span<const CommandSpec> dump_commands();
 std::span<const CommandSpec> exec_commands();
 std::span<const CommandSpec> functions_commands();

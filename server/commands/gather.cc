@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "protocol/record/key.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {
@@ -43,7 +42,7 @@ bool Gather::take_answers(Call& call) {
 
 Operation Gather::operation(Call& call, size_t index) {
   Operation operation;
-  operation.key = make_key(args_[index], call.hub().partitions());
+  operation.key = call.session().key(args_[index]);
   prepare(index, &operation);
   return operation;
 }

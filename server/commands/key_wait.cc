@@ -28,6 +28,7 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
   seen_.resize(terms_.keys);
   if (!call.session().transaction().running() && !call.session().is_of_script()) {
     hub_ = &call.hub();
+    database_ = call.session().database();
     token_ = call.token(0);
     ends_ms_ = terms_.timeout_ms == 0 ? 0 : call.service().mono_ms() + terms_.timeout_ms;
     call.session().set_waiter(this);
@@ -68,6 +69,7 @@ bool KeyWait::passes_over(const Outcome& outcome) {
       return has_waited();
     case OutcomeCode::kNoReplicas:
     case OutcomeCode::kNoQuorumRead:
+    case OutcomeCode::kKeyMoves:
     case OutcomeCode::kOverloaded:
       retries_ = has_waited();
       return has_waited();
@@ -112,6 +114,9 @@ void KeyWait::time_came(Call& call) {
   }
   say_of_all(AwaitPart::kStill);
   set_time(call);
+  if (terms_.checks && !call.hub().is_paused()) {
+    try_again(call, {});
+  }
 }
 
 void KeyWait::owners_changed(Call&) {
@@ -134,7 +139,9 @@ void KeyWait::say(AwaitPart part, uint32_t key) {
   wait.takes = terms_.takes;
   wait.since = turn_;
   wait.seen = seen_[key];
-  wait.key = make_key(args_[terms_.first_key + key], hub_->partitions());
+  const KeyLayout& layout = hub_->layout();
+  const std::string full = layout.full_key(layout.id_of(database_), args_[terms_.first_key + key]);
+  wait.key = make_key(full, layout.partitions());
   hub_->service().await(token_ + key % kPartsMax, wait);
 }
 

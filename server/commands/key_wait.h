@@ -34,6 +34,7 @@ class KeyWait final : public Waiter {
     size_t first_key = 1;     // argument
     size_t keys = 1;          // that many
     uint64_t timeout_ms = 0;  // 0: for ever
+    bool checks = false;      // `again` is also called about once a second, without keys
   };
   /// `keys`: those that are said to have something, as numbers from 0 on. Others may as well.
   using Again = std::function<void(Call& call, std::span<const uint32_t> keys)>;
@@ -60,9 +61,9 @@ class KeyWait final : public Waiter {
   /// What went wrong in a try that came after some waiting, and is no reason to end it: nothing was
   /// taken, and it may go better later.
   bool passes_over(const Outcome& outcome);
+  bool has_waited() const { return turn_ != 0; }
 
  private:
-  bool has_waited() const { return turn_ != 0; }
   void woken(Call& call, uint32_t part) override;
   void time_came(Call& call) override;
   void owners_changed(Call& call) override;
@@ -84,6 +85,7 @@ class KeyWait final : public Waiter {
   ClientToken token_ = 0;      // of key 0
   uint64_t ends_ms_ = 0;       // by mono_ms(); 0: never
   uint64_t turn_ = 0;          // Await::since; 0: it has not waited yet
+  uint8_t database_ = 0;
   bool is_trying_ = true;
   bool retries_ = false;  // all keys, after a while: something went wrong
   WaitEnd end_ = WaitEnd::kNone;

@@ -176,7 +176,8 @@ class Wait final : public Task {
     round_ms_ = std::min(left_ms, kRoundMs);
     Operation operation;
     operation.kind = OpKind::kSpread;
-    operation.key = make_key(call.session().last_written_key(), call.hub().partitions());
+    operation.key = call.hub().layout().client_key(call.session().last_written_database(),
+                                                   call.session().last_written_key());
     operation.integer = copies_;
     if (const Dot& dot = call.session().last_written_dot(); !dot.is_zero()) {
       operation.context.covered.add_dot(dot);

@@ -1,10 +1,12 @@
 // KEYSPACE: what holds for keys by their names.
+#include <algorithm>
 #include <memory>
 #include <span>
 #include <string>
 #include <utility>
 
 #include "replication/keyspace/keyspace_words.h"
+#include "server/commands/databases.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/session/keyspace_request.h"
@@ -41,14 +43,17 @@ class ChangeKeyspaces final : public Task {
 
 /// 0 of n, r and w is what the directives say; of the lifetime, none.
 void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
-  reply.map(7);
-  write_text_field(reply, "pattern", keyspace.pattern);
+  reply.map(keyspace.together ? 8 : 7);
+  write_text_field(reply, "pattern", key_name(keyspace.pattern));
   write_number_field(reply, "n", keyspace.copies);
   write_number_field(reply, "r", keyspace.read);
   write_number_field(reply, "w", keyspace.write);
   write_text_field(reply, "registers", keyspace.has_registers ? "on" : "off");
   write_text_field(reply, "resolver", keyspace.resolver);
   write_number_field(reply, "ttl", keyspace.ttl_ms);
+  if (keyspace.together) {
+    write_number_field(reply, "together", *keyspace.together);
+  }
 }
 
 /// The N of a pattern's keys where its row names none.
@@ -60,11 +65,16 @@ uint32_t copies_around(const ClusterDocument& cluster, std::string_view pattern)
 
 void run_keyspace_set(Call& call) {
   KeyspaceRequest request;
-  const std::string wrong =
-      parse_keyspace(call.args().subspan(2), copies_around(*call.service().cluster(), call.arg(2)),
-                     &request.keyspace);
+  const std::string wrong = parse_keyspace(
+      call.args().subspan(2),
+      copies_around(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
+      &request.keyspace, call.database_id());
   if (!wrong.empty()) {
     return call.error("ERR " + wrong);
+  }
+  if ((request.keyspace.together || has_key_prefix(request.keyspace.pattern)) &&
+      refuse_for_older_members(call)) {
+    return;
   }
   call.start(std::make_unique<ChangeKeyspaces>(std::move(request)));
 }
@@ -72,14 +82,16 @@ void run_keyspace_set(Call& call) {
 void run_keyspace_del(Call& call) {
   KeyspaceRequest request;
   request.kind = KeyspaceRequest::kDelete;
-  const auto patterns = call.args().subspan(2);
-  request.patterns.assign(patterns.begin(), patterns.end());
+  for (const std::string_view pattern : call.args().subspan(2)) {
+    request.patterns.push_back(full_pattern(call.database_id(), pattern));
+  }
   call.start(std::make_unique<ChangeKeyspaces>(std::move(request)));
 }
 
 void run_keyspace_get(Call& call) {
   const auto cluster = call.service().cluster();
-  const Keyspace* keyspace = find_pattern(cluster->keyspaces, call.arg(2));
+  const Keyspace* keyspace =
+      find_pattern(cluster->keyspaces, full_pattern(call.database_id(), call.arg(2)));
   if (keyspace == nullptr) {
     call.reply().null();
   } else {
@@ -88,10 +100,13 @@ void run_keyspace_get(Call& call) {
 }
 
 void run_keyspace_list(Call& call) {
-  const auto cluster = call.service().cluster();
+  Keyspaces keyspaces = call.service().cluster()->keyspaces;
+  std::erase_if(keyspaces, [&call](const Keyspace& one) {
+    return database_of(one.pattern) != call.database_id();
+  });
   ReplyWriter& reply = call.reply();
-  reply.array(cluster->keyspaces.size());
-  for (const Keyspace& keyspace : cluster->keyspaces) {
+  reply.array(keyspaces.size());
+  for (const Keyspace& keyspace : keyspaces) {
     write_keyspace(reply, keyspace);
   }
 }
@@ -142,7 +157,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(N) in the number of keyspaces",
-     .summary = "Lists all keyspaces by pattern."},
+     .summary = "Lists the keyspaces of the chosen database by pattern."},
     {.name = "keyspace|set",
      .id = CommandId::kKeyspaceSet,
      .run = run_keyspace_set,
@@ -156,7 +171,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .summary = "Says what holds for the keys of a pattern, a key or the beginning of keys and *; "
                 "what is not named is as for other keys.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
-               "[TTL milliseconds]"},
+               "[TTL milliseconds] [TOGETHER parts]"},
 };
 
 constexpr CommandSpec kKeyspacesCommands[] = {
@@ -166,7 +181,8 @@ constexpr CommandSpec kKeyspacesCommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "Depends on subcommand.",
-     .summary = "Says what holds for keys by their names: quorums, registers, resolver, lifetime.",
+     .summary =
+         "Says what holds for keys by their names: quorums, registers, resolver, lifetime, place.",
      .subcommands = kKeyspaceSubcommands},
 };
 

@@ -1,11 +1,12 @@
 #include <malloc.h>
 
+#include <cstdlib>
+#include <iterator>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
@@ -17,35 +18,64 @@ namespace kindred {
 
 namespace {
 
+/// A field of MEMORY STATS, and the one of INFO that tells the same.
+struct MemoryField {
+  std::string_view name;
+  std::string_view in_info;
+  bool is_fraction = false;
+};
+constexpr MemoryField kMemoryFields[] = {
+    {"peak.allocated", "used_memory_peak"},
+    {"total.allocated", "used_memory"},
+    {"startup.allocated", "used_memory_startup"},
+    {"clients.slaves", "mem_clients_slaves"},
+    {"clients.normal", "mem_clients_normal"},
+    {"lua.caches", "used_memory_lua"},
+    {"overhead.total", "used_memory_overhead"},
+    {"dataset.bytes", "used_memory_dataset"},
+    {"dataset.percentage", "used_memory_dataset_perc", true},
+    {"peak.percentage", "used_memory_peak_perc", true},
+    {"allocator.allocated", "allocator_allocated"},
+    {"allocator.active", "allocator_active"},
+    {"allocator.resident", "allocator_resident"},
+    {"allocator-fragmentation.ratio", "allocator_frag_ratio", true},
+    {"allocator-fragmentation.bytes", "allocator_frag_bytes"},
+    {"fragmentation", "mem_fragmentation_ratio", true},
+    {"fragmentation.bytes", "mem_fragmentation_bytes"},
+};
+
+/// Of the numbers that follow `mark` in the text.
+double sum_behind(const std::string& text, const std::string& mark) {
+  double sum = 0;
+  for (size_t at = text.find(mark); at != std::string::npos; at = text.find(mark, at + 1)) {
+    sum += std::strtod(text.c_str() + at + mark.size(), nullptr);
+  }
+  return sum;
+}
+
 class MemoryStats final : public Task {
  public:
   void start(Call& call) override {
     call.ask_service([](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [](SessionHub& hub) {
-        size_t bytes = 0;
-        hub.for_each([&](const Session& session) { bytes += session.memory_bytes(); });
-        return std::to_string(bytes);
-      });
+      service.info(token, {"memory", "keyspace"});
     });
   }
-  void keys_done(Call& call, std::vector<std::string>& workers) override {
-    int64_t client_bytes = 0;
-    for (const std::string& bytes : workers) {
-      client_bytes += parse_int64(bytes).value_or(0);
-    }
-    const struct mallinfo2 heap = ::mallinfo2();
-    const auto used = static_cast<int64_t>(heap.uordblks + heap.hblkhd);
-    const auto held = static_cast<int64_t>(heap.arena + heap.hblkhd);
+  void text_done(Call& call, std::string& info) override {
+    const auto number_of = [&info](std::string_view field) {
+      return sum_behind(info, std::string("\n").append(field).append(":"));
+    };
     ReplyWriter& reply = call.reply();
-    reply.map(4);
-    reply.bulk("total.allocated");
-    reply.integer(used);
-    reply.bulk("clients.normal");
-    reply.integer(client_bytes);
-    reply.bulk("allocator.allocated");
-    reply.integer(used);
-    reply.bulk("allocator.active");
-    reply.integer(held);
+    reply.map(std::size(kMemoryFields) + 2);
+    for (const MemoryField& field : kMemoryFields) {
+      const double number = number_of(field.in_info);
+      reply.bulk(field.name);
+      field.is_fraction ? reply.number(number) : reply.integer(static_cast<int64_t>(number));
+    }
+    const double keys = sum_behind(info, ":keys=");
+    reply.bulk("keys.count");
+    reply.integer(static_cast<int64_t>(keys));
+    reply.bulk("keys.bytes-per-key");
+    reply.integer(keys > 0 ? static_cast<int64_t>(number_of("used_memory_dataset") / keys) : 0);
   }
 };
 

@@ -117,8 +117,9 @@ void MoveElement::run_together(Call& call) {
   std::array<std::string, 3> requests;
   for (const Step& step : steps()) {
     const size_t key = step.key == 2 ? program.keys.size() - 1 : 0;
-    const Operation operation =
+    Operation operation =
         request_operation(program.keys[key].ref, step.request, &requests[program.actions.size()]);
+    operation.flags |= call.hub().flags_for_events();
     program.actions.push_back({key, operation, step.link});
   }
   Operation together;
@@ -141,7 +142,7 @@ void MoveElement::run_together(Call& call) {
     }
     for (size_t i = 0; i < told.size(); ++i) {
       TransactionProgram::Action& action = done.actions[i];
-      action.operation.key = done.keys[action.key].ref;
+      action.operation.key = answered.session().key(done.keys[action.key].ref.key);
       answered.hub().publish_action(answered.spec(), action.operation, told[i]);
     }
     tell(answered, told[0], told[is_one_list() ? 2 : 1]);

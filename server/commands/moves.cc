@@ -6,6 +6,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "replication/types/elements.h"
+#include "server/commands/databases.h"
 #include "server/commands/elements.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
@@ -22,10 +23,19 @@ namespace {
 
 using Link = TransactionProgram::Link;
 
-/// Writes what the key at argument 1 holds to the one at argument 2, expiry and all.
+constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
+
+/// Where a key is copied to.
+struct CopyTarget {
+  uint8_t database = 0;
+  size_t argument = 2;
+  bool only_if_absent = false;
+};
+
+/// Writes what the key at argument 1 holds to another, expiry and all.
 class CopyTo : public Stages {
  public:
-  explicit CopyTo(bool only_if_absent) : only_if_absent_(only_if_absent) {}
+  explicit CopyTo(CopyTarget target) : target_(target) {}
 
  protected:
   virtual void source_missing(Call& call) = 0;
@@ -40,15 +50,15 @@ class CopyTo : public Stages {
  private:
   bool record_stages(Call& call) final {
     return call.record(operation(call, OpKind::kRead, 1), Link::kTake) &&
-           call.record(step_of(call, 2, Modification::kSet), Link::kPut) &&
-           (!removes_source() || call.record(step_of(call, 1, Modification::kDelete), Link::kIfSo));
+           call.record(put_step(call), Link::kPut) &&
+           (!removes_source() || call.record(delete_step(call), Link::kIfSo));
   }
 
   void tell_stages(Call& call) final {
     const Outcome& taken = *call.transaction_answer(operation(call, OpKind::kRead, 1));
-    const Outcome& put = *call.transaction_answer(step_of(call, 2, Modification::kSet));
+    const Outcome& put = *call.transaction_answer(put_step(call));
     if (removes_source()) {
-      static_cast<void>(call.transaction_answer(step_of(call, 1, Modification::kDelete)));
+      static_cast<void>(call.transaction_answer(delete_step(call)));
     }
     if (call.failed(taken) || call.failed(put)) {
       return;
@@ -62,11 +72,22 @@ class CopyTo : public Stages {
     }
   }
 
-  Operation step_of(Call& call, size_t key_index, Modification modification) const {
-    Operation step = operation(call, OpKind::kModify, key_index);
-    step.modification = modification;
-    step.flags =
-        only_if_absent_ && modification == Modification::kSet ? op_flag::kIfAbsent : uint16_t{0};
+  KeyRef target_key(Call& call) const {
+    return call.hub().layout().client_key(target_.database, arg(target_.argument));
+  }
+
+  Operation put_step(Call& call) const {
+    Operation step;
+    step.kind = OpKind::kModify;
+    step.modification = Modification::kSet;
+    step.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    step.key = target_key(call);
+    return step;
+  }
+
+  Operation delete_step(Call& call) const {
+    Operation step = operation(call, OpKind::kModify, 1);
+    step.modification = Modification::kDelete;
     return step;
   }
 
@@ -95,22 +116,24 @@ class CopyTo : public Stages {
       source_missing(call);
       return;
     }
-    Operation write = operation(call, only_if_absent_ ? OpKind::kModify : OpKind::kSet, 2);
+    Operation write;
+    write.kind = target_.only_if_absent ? OpKind::kModify : OpKind::kSet;
+    write.key = target_key(call);
     const auto collection = collection_of(source_, call.now_ms());
     if (collection && collection->type != kTypeString) {
       write = write_elements(call, *collection);
     } else {
       const Sibling& shown = collection ? *collection : *found;
-      write.modification = only_if_absent_ ? Modification::kSet : Modification::kNone;
+      write.modification = target_.only_if_absent ? Modification::kSet : Modification::kNone;
       write.value = is_resolved ? resolved : shown.value;
       write.expire_at_ms = shown.expire_at_ms;
     }
-    write.flags = only_if_absent_ ? op_flag::kIfAbsent : uint16_t{0};
+    write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
     ask_one(call, write, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
-      if (only_if_absent_ && !outcomes.front().applied) {
+      if (target_.only_if_absent && !outcomes.front().applied) {
         target_exists(answered);
         return;
       }
@@ -128,13 +151,12 @@ class CopyTo : public Stages {
         request.arguments.push_back(element.value);
       }
     }
-    Operation write =
-        request_operation(operation(call, OpKind::kModify, 2).key, request, &elements_);
+    Operation write = request_operation(target_key(call), request, &elements_);
     write.expire_at_ms = collection.expire_at_ms;
     return write;
   }
 
-  bool only_if_absent_;
+  CopyTarget target_;
   State source_;
   std::string elements_;  // of a collection, on their way
 };
@@ -154,10 +176,13 @@ class CopyKey final : public CopyTo {
 /// meanwhile stays.
 class Rename final : public CopyTo {
  public:
-  explicit Rename(bool only_if_absent) : CopyTo(only_if_absent), tells_number_(only_if_absent) {}
+  explicit Rename(CopyTarget target) : CopyTo(target), tells_number_(target.only_if_absent) {}
 
  private:
-  void source_missing(Call& call) override { call.error(error_text::kNoSuchKey); }
+  void source_missing(Call& call) override {
+    call.spec().id == CommandId::kMove ? call.reply().integer(0)
+                                       : call.error(error_text::kNoSuchKey);
+  }
   void target_exists(Call& call) override { call.reply().integer(0); }
   void copied(Call& call, const State& source) override {
     Operation remove = operation(call, OpKind::kRemove, 1);
@@ -320,34 +345,39 @@ void run_rename(Call& call) {
     rename_to_itself(call, only_if_absent);
     return;
   }
-  call.start(std::make_unique<Rename>(only_if_absent));
+  call.start(std::make_unique<Rename>(CopyTarget{call.session().database(), 2, only_if_absent}));
+}
+
+void run_move(Call& call) {
+  const auto database = database_argument(call, 2);
+  if (database == call.session().database()) {
+    call.error(kSameObjects);
+  } else if (database) {
+    call.start(std::make_unique<Rename>(CopyTarget{*database, 1, true}));
+  }
 }
 
 void run_copy(Call& call) {
-  bool replace = false;
+  CopyTarget target{call.session().database(), 2, true};
   for (size_t i = 3; i < call.arg_count(); ++i) {
     if (is_word(call.arg(i), "replace")) {
-      replace = true;
+      target.only_if_absent = false;
     } else if (is_word(call.arg(i), "db") && i + 1 < call.arg_count()) {
-      const auto index = integer_argument(call, i + 1);
-      if (!index) {
+      const auto database = database_argument(call, ++i);
+      if (!database) {
         return;
       }
-      if (*index != 0) {
-        call.error(error_text::kDbIndexOutOfRange);
-        return;
-      }
-      ++i;
+      target.database = *database;
     } else {
       call.error(error_text::kSyntax);
       return;
     }
   }
-  if (call.arg(1) == call.arg(2)) {
-    call.error("ERR source and destination objects are the same");
+  if (call.arg(1) == call.arg(2) && target.database == call.session().database()) {
+    call.error(kSameObjects);
     return;
   }
-  call.start(std::make_unique<CopyKey>(!replace));
+  call.start(std::make_unique<CopyKey>(target));
 }
 
 void run_msetnx(Call& call) {
@@ -381,6 +411,24 @@ constexpr CommandSpec kMovesCommands[] = {
      .complexity = "O(N) in the length of the value",
      .summary = "Copies the value and expiry of a key to another.",
      .syntax = "source destination [DB destination-db] [REPLACE]"},
+    {.name = "move",
+     .id = CommandId::kMove,
+     .run = run_move,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1,
+              .last = 1,
+              .step = 1,
+              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}},
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the length of the value",
+     .summary =
+         "Moves a key to another database. Not atomic: it is written there before it goes here.",
+     .syntax = "key db"},
     {.name = "msetnx",
      .id = CommandId::kMsetnx,
      .run = run_msetnx,

@@ -7,7 +7,6 @@
 #include <string>
 
 #include "protocol/command/errors.h"
-#include "protocol/record/key.h"
 #include "protocol/resp/number.h"
 
 namespace kindred {
@@ -264,9 +263,7 @@ bool take_quorum(Call& call, size_t index, QuorumSpec* quorum) {
   const ClusterDocument* cluster = call.hub().cluster();
   constexpr size_t kKey = 1;  // of all commands that take quorums
   const int64_t replicas =
-      cluster == nullptr
-          ? 1
-          : cluster->replicas_of(make_key(call.arg(kKey), call.hub().partitions()).partition);
+      cluster == nullptr ? 1 : cluster->replicas_of(call.session().key(call.arg(kKey)).partition);
   if (*copies > replicas) {
     call.error("ERR " + name + "=" + std::to_string(*copies) +
                " is more than the number of replicas N=" + std::to_string(replicas));

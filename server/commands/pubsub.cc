@@ -1,13 +1,10 @@
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/resp/glob.h"
-#include "protocol/resp/number.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 
@@ -58,116 +55,49 @@ void tell_change(Call& call, ListenKind kind, const std::string* name) {
   reply.integer(counted(call.session(), kind));
 }
 
-class Publish final : public Task {
+/// Asks all nodes. Their clients hear of a publication before it is answered.
+class AskListeners final : public Task {
  public:
+  AskListeners(Call& call, Question::Kind kind, std::span<const std::string_view> words)
+      : question_{kind,
+                  kind_of(call.spec().id) == ListenKind::kShardChannel,
+                  {words.begin(), words.end()}} {}
+
   void start(Call& call) override {
-    const auto publication = std::make_shared<Publication>();
-    publication->to_shard_channel = call.spec().id == CommandId::kSpublish;
-    publication->channel = call.arg(1);
-    publication->message = call.arg(2);
-    call.service().spread(*publication);
-    call.ask_service([&](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [publication](SessionHub& hub) {
-        return std::to_string(hub.publish(*publication));
-      });
-    });
+    Question asked = question_.kind == Question::Kind::kListeners
+                         ? question_
+                         : std::exchange(question_, {question_.kind});
+    call.ask_service(
+        [&](NodeService& service, ClientToken token) { service.poll(token, std::move(asked)); });
   }
-  void keys_done(Call& call, std::vector<std::string>& workers) override {
-    int64_t receivers = 0;
-    for (const std::string& count : workers) {
-      receivers += parse_int64(count).value_or(0);
-    }
-    call.reply().integer(receivers);
-  }
-};
 
-/// Names and how many listen to each, summed over the workers. A worker tells a name and a number
-/// in turn, each as a length, a colon and its bytes.
-class Listeners : public Task {
- public:
-  using Collect = std::function<void(const Channels& channels, std::string* told)>;
-
-  explicit Listeners(Collect collect) : collect_(std::move(collect)) {}
-
-  static void tell(std::string* told, std::string_view name, size_t count) {
-    for (const std::string& part : {std::string(name), std::to_string(count)}) {
-      told->append(std::to_string(part.size())).append(":").append(part);
+  void keys_done(Call& call, std::vector<std::string>& packed) override {
+    Tally tally = unpack_tally(packed);
+    ReplyWriter& reply = call.reply();
+    switch (question_.kind) {
+      case Question::Kind::kChannels:
+        reply.array(tally.size());
+        for (const auto& [name, count] : tally) {
+          reply.bulk(name);
+        }
+        break;
+      case Question::Kind::kListeners:
+        reply.array(2 * question_.words.size());
+        for (const std::string& name : question_.words) {
+          reply.bulk(name);
+          reply.integer(static_cast<int64_t>(tally[name]));
+        }
+        break;
+      case Question::Kind::kPatterns:
+        reply.integer(static_cast<int64_t>(tally.size()));
+        break;
+      default:
+        reply.integer(static_cast<int64_t>(tally[""]));
     }
   }
-
-  void start(Call& call) final {
-    prepare(call);
-    call.ask_service([&](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [collect = std::move(collect_)](SessionHub& hub) {
-        std::string told;
-        collect(hub.channels(), &told);
-        return told;
-      });
-    });
-  }
-  void keys_done(Call& call, std::vector<std::string>& workers) final {
-    std::map<std::string, int64_t> sums;
-    for (const std::string& told : workers) {
-      std::string_view rest = told;
-      while (!rest.empty()) {
-        const std::string name(take(&rest));
-        sums[name] += parse_int64(take(&rest)).value_or(0);
-      }
-    }
-    finish(call, sums);
-  }
-
- protected:
-  virtual void prepare(Call&) {}
-  virtual void finish(Call& call, const std::map<std::string, int64_t>& sums) = 0;
 
  private:
-  static std::string_view take(std::string_view* rest) {
-    const size_t colon = rest->find(':');
-    const auto size = static_cast<size_t>(parse_int64(rest->substr(0, colon)).value_or(0));
-    const std::string_view part = rest->substr(colon + 1, size);
-    rest->remove_prefix(colon + 1 + size);
-    return part;
-  }
-
-  Collect collect_;
-};
-
-class ListChannels final : public Listeners {
-  using Listeners::Listeners;
-  void finish(Call& call, const std::map<std::string, int64_t>& sums) override {
-    call.reply().array(sums.size());
-    for (const auto& [name, count] : sums) {
-      call.reply().bulk(name);
-    }
-  }
-};
-
-class CountListeners final : public Listeners {
-  using Listeners::Listeners;
-  void prepare(Call& call) override {
-    for (const std::string_view name : call.args().subspan(2)) {
-      names_.emplace_back(name);
-    }
-  }
-  void finish(Call& call, const std::map<std::string, int64_t>& sums) override {
-    ReplyWriter& reply = call.reply();
-    reply.array(2 * names_.size());
-    for (const std::string& name : names_) {
-      const auto found = sums.find(name);
-      reply.bulk(name);
-      reply.integer(found != sums.end() ? found->second : 0);
-    }
-  }
-
-  std::vector<std::string> names_;
-};
-
-class CountPatterns final : public Listeners {
-  using Listeners::Listeners;
-  void finish(Call& call, const std::map<std::string, int64_t>& sums) override {
-    call.reply().integer(static_cast<int64_t>(sums.size()));
-  }
+  Question question_;  // once it is asked: as much of it as the reply needs
 };
 
 void run_subscribe(Call& call) {
@@ -200,7 +130,8 @@ void run_unsubscribe(Call& call) {
 }
 
 void run_publish(Call& call) {
-  call.start(std::make_unique<Publish>());
+  call.start(
+      std::make_unique<AskListeners>(call, Question::Kind::kPublish, call.args().subspan(1)));
 }
 
 void run_pubsub_channels(Call& call) {
@@ -209,39 +140,19 @@ void run_pubsub_channels(Call& call) {
                std::string(call.arg(1)) + "'. Try PUBSUB HELP.");
     return;
   }
-  const std::string pattern(call.arg_count() == 3 ? call.arg(2) : "*");
-  call.start(std::make_unique<ListChannels>(
-      [pattern, kind = kind_of(call.spec().id)](const Channels& channels, std::string* told) {
-        channels.for_each(kind, [&](const std::string& name, const auto& listeners) {
-          if (glob_match(pattern, name)) {
-            Listeners::tell(told, name, listeners.size());
-          }
-        });
-      }));
+  const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
+  call.start(
+      std::make_unique<AskListeners>(call, Question::Kind::kChannels, std::span(&pattern, 1)));
 }
 
 void run_pubsub_numsub(Call& call) {
-  std::vector<std::string> wanted;
-  for (const std::string_view name : call.args().subspan(2)) {
-    wanted.emplace_back(name);
-  }
   call.start(
-      std::make_unique<CountListeners>([wanted = std::move(wanted), kind = kind_of(call.spec().id)](
-                                           const Channels& channels, std::string* told) {
-        for (const std::string& name : ListenedNames::Names(wanted.begin(), wanted.end())) {
-          if (const auto* listeners = channels.listeners(kind, name)) {
-            Listeners::tell(told, name, listeners->size());
-          }
-        }
-      }));
+      std::make_unique<AskListeners>(call, Question::Kind::kListeners, call.args().subspan(2)));
 }
 
 void run_pubsub_numpat(Call& call) {
-  call.start(std::make_unique<CountPatterns>([](const Channels& channels, std::string* told) {
-    channels.for_each(ListenKind::kPattern, [&](const std::string& name, const auto& listeners) {
-      Listeners::tell(told, name, listeners.size());
-    });
-  }));
+  call.start(
+      std::make_unique<AskListeners>(call, Question::Kind::kPatterns, call.args().subspan(2)));
 }
 
 constexpr CommandSpec kPubsubSubcommands[] = {
@@ -254,7 +165,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Answers the channels that clients of this node listen to.",
+     .summary = "Answers the channels that clients of all nodes listen to.",
      .syntax = "[pattern]"},
     {.name = "pubsub|help",
      .id = CommandId::kPubsubHelp,
@@ -274,7 +185,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(1)",
-     .summary = "Answers how many patterns clients of this node listen to."},
+     .summary = "Answers how many patterns clients of all nodes listen to."},
     {.name = "pubsub|numsub",
      .id = CommandId::kPubsubNumsub,
      .run = run_pubsub_numsub,
@@ -284,7 +195,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels named",
-     .summary = "Answers how many clients of this node listen to channels.",
+     .summary = "Answers how many clients of all nodes listen to channels.",
      .syntax = "[channel ...]"},
     {.name = "pubsub|shardchannels",
      .id = CommandId::kPubsubShardchannels,
@@ -295,7 +206,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Answers the shard channels that clients of this node listen to.",
+     .summary = "Answers the shard channels that clients of all nodes listen to.",
      .syntax = "[pattern]"},
     {.name = "pubsub|shardnumsub",
      .id = CommandId::kPubsubShardnumsub,
@@ -306,7 +217,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels named",
-     .summary = "Answers how many clients of this node listen to shard channels.",
+     .summary = "Answers how many clients of all nodes listen to shard channels.",
      .syntax = "[shardchannel ...]"},
 };
 
@@ -337,7 +248,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .since = "2.0.0",
      .complexity = "O(N) in the number of listeners and patterns",
      .summary = "Tells those who listen to a channel, at every node, at most once; answers how "
-                "many this node told.",
+                "many they are.",
      .syntax = "channel message"},
     {.name = "pubsub",
      .id = CommandId::kPubsub,

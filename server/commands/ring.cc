@@ -205,7 +205,8 @@ void run_ring_owners(Call& call) {
     const uint32_t layer = p / cluster.ring.slot_partitions();
     reply.map(6);
     write_number_field(reply, "partition", p);
-    write_text_field(reply, "keyspace", layer == 0 ? "" : cluster.layers[layer - 1].pattern);
+    write_text_field(reply, "keyspace",
+                     layer == 0 ? "" : key_name(cluster.layers[layer - 1].pattern));
     write_number_field(reply, "first_slot", slots.first);
     write_number_field(reply, "last_slot", slots.last);
     write_number_field(reply, "step", cluster.epoch_of(p));
@@ -214,9 +215,7 @@ void run_ring_owners(Call& call) {
 }
 
 void run_ring_preflist(Call& call) {
-  const SlotIndex slot = key_slot(call.arg(2));
-  write_preference_list(call.reply(), ring_view(call),
-                        call.hub().partitions().of(call.arg(2), slot));
+  write_preference_list(call.reply(), ring_view(call), call.session().key(call.arg(2)).partition);
 }
 
 void run_ring_transfers(Call& call) {

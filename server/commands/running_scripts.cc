@@ -52,8 +52,7 @@ class Kill final : public Task {
           "can either wait the script termination or kill the server in a hard way using the "
           "SHUTDOWN NOSAVE command.");
     } else if (has(kOther)) {
-      call.error("BUSY Redis is busy running a script. You can only call " +
-                 std::string(of_functions_ ? "SCRIPT" : "FUNCTION") + " KILL or SHUTDOWN NOSAVE.");
+      call.error(busy_error(!of_functions_));
     } else {
       call.error("NOTBUSY No scripts in execution right now.");
     }

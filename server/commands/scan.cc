@@ -10,6 +10,7 @@
 #include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
 #include "replication/ring/slot.h"
+#include "server/commands/databases.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
@@ -21,6 +22,7 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kCursorEnd = uint64_t{kSlotCount} << ScanRequest::kHashBits;
+constexpr uint64_t kPassedAsOne = 1000;
 
 /// What of a walk may take no longer than a request: all of it, or only the waiting for nodes that
 /// are slow to answer, as the work may be a lot.
@@ -37,6 +39,9 @@ class Walk : public Task {
     go_on(call);
   }
 
+  /// So that it shows nothing of the commands behind it.
+  bool holds_arguments() const final { return true; }
+
   void scan_done(Call& call, ScanPage& page) final {
     waiting_ = false;
     const uint64_t page_ms = call.service().mono_ms() - asked_at_ms_;
@@ -47,18 +52,29 @@ class Walk : public Task {
       call.error(scan_error(page, call.hub().settings().request_timeout_ms));
       return;
     }
-    cursor_ = page.cursor;
-    for (ScannedKey& key : page.keys) {
-      take(key);
+    if (refuse_while_carried(call)) {
+      ended_ = true;
+      return;
     }
-    seen_ += page.keys.size();
+    cursor_ = page.cursor;
+    const DatabaseId database = call.database_id();
+    for (ScannedKey& key : page.keys) {
+      if (database_of(key.key) == database) {
+        key.key.erase(0, key.key.size() - key_name(key.key).size());
+        take(key);
+        ++seen_;
+      } else {
+        ++passed_;
+      }
+    }
     ends_met_ += cursor_ == 0 ? 1 : 0;
     go_on(call);
   }
 
  protected:
   uint64_t cursor() const { return cursor_; }
-  uint64_t seen() const { return seen_; }
+  /// Keys of other databases count for little, so that a small one is walked in few calls.
+  uint64_t seen() const { return seen_ + passed_ / kPassedAsOne; }
   /// How often the walk came to the end of the store; it goes on at its beginning.
   unsigned ends_met() const { return ends_met_; }
   /// No more should be begun: what was asked for now might not be answered in time.
@@ -79,7 +95,10 @@ class Walk : public Task {
       waiting_ = true;
       asked_at_ms_ = call.service().mono_ms();
       const ScanRequest request{
-          .cursor = cursor_, .count = count_, .timeout_ms = page_timeout_ms()};
+          .cursor = cursor_,
+          .count = std::max(count_, static_cast<uint32_t>(
+                                        std::min<uint64_t>(passed_ / (seen_ + 1), kPassedAsOne))),
+          .timeout_ms = page_timeout_ms()};
       call.ask_service(
           [&](NodeService& service, ClientToken token) { service.submit_scan(token, request); });
       return true;
@@ -105,6 +124,7 @@ class Walk : public Task {
   uint64_t asked_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
   uint64_t seen_ = 0;
+  uint64_t passed_ = 0;  // keys of other databases
   unsigned ends_met_ = 0;
   bool started_ = false;
   bool waiting_ = false;

@@ -1,11 +1,8 @@
 // What a running script calls.
 #include <algorithm>
-#include <optional>
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/introspection.h"
-#include "protocol/record/key.h"
-#include "protocol/resp/glob.h"
 #include "server/commands/script_run.h"
 #include "server/lua/runner.h"
 #include "server/session/script_session.h"
@@ -30,20 +27,6 @@ std::string_view denial_text(Denial denial) {
 
 bool publishes(const CommandSpec& spec) {
   return spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
-}
-
-/// Of this worker's clients.
-size_t count_listeners(SessionHub& hub, bool is_shard_channel, std::string_view channel) {
-  const auto* named = hub.channels().listeners(
-      is_shard_channel ? ListenKind::kShardChannel : ListenKind::kChannel, channel);
-  size_t count = named == nullptr ? 0 : named->size();
-  if (!is_shard_channel) {
-    hub.channels().for_each(ListenKind::kPattern, [&](const std::string& pattern,
-                                                      const std::vector<SessionId>& listeners) {
-      count += glob_match(pattern, channel) ? listeners.size() : 0;
-    });
-  }
-  return count;
 }
 
 }  // namespace
@@ -92,6 +75,22 @@ void ScriptRun::check_access(Call& call) {
   runner.answer_access(refusal.denial == Denial::kNone);
 }
 
+/// True: it has chosen another database, and begins again with the keys that it names read there.
+/// That happens once; one that uses two databases runs apart.
+bool ScriptRun::follows_select(Call& call) {
+  const ScriptSession& chosen = *place_->session;
+  if (key_names_.empty() || database_ != session_.database() || chosen.database() == database_) {
+    return false;
+  }
+  database_ = chosen.database();
+  const KeyRef first = chosen.key(key_names_.front());
+  const bool are_together = std::ranges::all_of(
+      key_names_, [&](std::string_view name) { return lie_together(chosen.key(name), first); });
+  place_->runner->finish();
+  are_together ? begin(call) : run_apart(call);
+  return true;
+}
+
 /// False: the script waits, or has begun again.
 bool ScriptRun::carry_out(Call& call) {
   const CommandSpec* const spec = check_command(call);
@@ -112,6 +111,9 @@ bool ScriptRun::carry_out(Call& call) {
   if (!is_on_keys(*spec)) {
     return run_beside_keys(call, *spec);
   }
+  if (follows_select(call)) {
+    return false;
+  }
   const std::span<const std::string_view> args = place_->runner->arguments();
   std::vector<std::string_view> names;
   for_each_key(*spec, args, [&](size_t index) { names.push_back(args[index]); });
@@ -127,13 +129,9 @@ bool ScriptRun::has_keys(Call& call, const CommandSpec& spec,
     const bool is_asked = std::any_of(asked_.begin(), asked_.end(),
                                       [&](const Asked& asked) { return asked.key.key == name; });
     if (!keys_.knows(name) && !is_asked) {
-      const KeyRef key = make_key(name, hub_.partitions());
-      const std::optional<uint16_t> partition =
-          keys_.size() > 0  ? std::optional(keys_.first_key().partition)
-          : !asked_.empty() ? std::optional(asked_.front().key.partition)
-                            : std::nullopt;
-      is_elsewhere = is_elsewhere || (partition && *partition != key.partition);
-      asked_.emplace_back().key = key;
+      const KeyRef key = asked_.emplace_back().key = place_->session->key(name);
+      is_elsewhere = is_elsewhere ||
+                     !lie_together(key, keys_.size() > 0 ? keys_.first_key() : asked_.front().key);
     }
   }
   if (asked_.empty()) {
@@ -159,6 +157,10 @@ bool ScriptRun::run_on_keys(Call& call, const CommandSpec& spec) {
   const bool has_changed = keys_.end_command(spec);
   if (status == ScriptSession::Status::kWaits) {
     wait_ = Wait::kCommand;
+    return false;
+  }
+  if (keys_.has_met_other_database()) {
+    run_apart(call);
     return false;
   }
   if (!has_changed && !keys_.missing().empty()) {
@@ -224,21 +226,16 @@ bool ScriptRun::publish_later(Call& call, const CommandSpec& spec) {
   missing_ = 1;
   is_asking_ = true;
   call.ask_service([&](NodeService& service, ClientToken token) {
-    service.visit_hubs(token, [is_shard_channel = spec.id == CommandId::kSpublish,
-                               channel = std::string(args[1])](SessionHub& hub) {
-      return std::to_string(count_listeners(hub, is_shard_channel, channel));
-    });
+    service.poll(
+        token,
+        {Question::Kind::kReceivers, spec.id == CommandId::kSpublish, {std::string(args[1])}});
   });
   is_asking_ = false;
   return missing_ == 0;
 }
 
-void ScriptRun::take_counts(Call& call, const std::vector<std::string>& counts) {
-  uint64_t sum = 0;
-  for (const std::string& count : counts) {
-    sum += std::stoull(count);
-  }
-  place_->runner->answer(":" + std::to_string(sum) + "\r\n");
+void ScriptRun::take_count(Call& call, uint64_t receivers) {
+  place_->runner->answer(":" + std::to_string(receivers) + "\r\n");
   missing_ = 0;
   if (!is_asking_) {
     go_on(call);

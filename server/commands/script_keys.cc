@@ -45,9 +45,7 @@ void ScriptKeys::add(const KeyRef& key, const Outcome& read) {
     resolved.value = read.value;
     old = &resolved;
   }
-  const ClusterDocument* cluster = hub_.cluster();
-  const Keyspace* keyspace =
-      cluster == nullptr ? nullptr : find_keyspace(cluster->keyspaces, added.name);
+  const Keyspace* keyspace = hub_.keyspace_of(key);
   // A lock is free only once its time is over by every node's clock.
   const uint64_t error_ms = 2ULL * hub_.settings().clock_error_ms;
   workspaces_.emplace_back(state, old, MutationTime(now_ms_, now_ms_ - std::min(now_ms_, error_ms)),
@@ -55,6 +53,10 @@ void ScriptKeys::add(const KeyRef& key, const Outcome& read) {
 }
 
 Outcome ScriptKeys::run(const TransactionProgram::Action& step) {
+  if (!keys_.empty() && step.operation.key.database != keys_.front().ref.database) {
+    has_met_other_database_ = true;
+    return failure(OutcomeCode::kOverloaded);  // nobody will see it
+  }
   const std::string_view name = step.operation.key.key;
   const size_t place = place_of(name);
   if (place == keys_.size()) {

@@ -32,12 +32,15 @@ class ScriptKeys final : public StepRunner {
   void begin_command() {
     command_begin_ = steps_.size();
     missing_.clear();
+    has_met_other_database_ = false;
   }
   /// Whether it has changed something.
   bool end_command(const CommandSpec& spec);
   /// Keys that it named itself (SORT) and that are not known. It has failed for lack of them. Good
   /// until the next command begins.
   const std::vector<std::string>& missing() const { return missing_; }
+  /// It named a key of another database than the known ones, and has failed for that.
+  bool has_met_other_database() const { return has_met_other_database_; }
   Outcome run(const TransactionProgram::Action& step) override;
 
   bool has_written() const { return !steps_.empty(); }
@@ -72,6 +75,7 @@ class ScriptKeys final : public StepRunner {
   ActionRunner runner_{workspaces_, limits_};
   std::vector<Step> steps_;  // those that change something
   std::vector<std::string> missing_;
+  bool has_met_other_database_ = false;
   size_t command_begin_ = 0;
   size_t first_ = 0;
   size_t bytes_ = 0;

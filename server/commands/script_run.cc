@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "protocol/record/key.h"
 #include "server/lua/runner.h"
 #include "server/session/outcome_text.h"
 #include "server/session/script_session.h"
@@ -75,16 +74,30 @@ ScriptRun::ScriptRun(Call& call, RunnableScript script, std::span<const std::str
 
 ScriptRun::~ScriptRun() {
   hub_.scripts().note_ended(this);
+  is_busy_ = false;  // one that has not left by now goes with its worker
+  claim_.reset();
   leave();
 }
 
 /// Lets the next ones have its place and its turn.
 void ScriptRun::leave() {
+  if (std::exchange(is_busy_, false)) {
+    const auto end_busy = [id = session_.info().id](SessionHub& hub) {
+      std::erase_if(hub.scripts().busy(),
+                    [id](const WorkerScripts::Busy& busy) { return busy.client_id == id; });
+    };
+    end_busy(hub_);  // before its client's next command
+    hub_.service().run_at_hubs(end_busy);
+  }
   if (place_ != nullptr) {
     place_->runner->finish();
     hub_.scripts().give_back(std::exchange(place_, nullptr));
   }
+  if (const auto ticket = std::exchange(claim_, std::nullopt)) {
+    hub_.service().announce({.kind = Question::Kind::kRelease, .number = *ticket});
+  }
   if (std::exchange(is_in_line_, false)) {
+    hub_.script_claims().stop_waiting(line_token_);
     hub_.scripts().leave_line(line_, line_token_);
   }
 }
@@ -112,13 +125,15 @@ bool ScriptRun::has_written() const {
 
 void ScriptRun::start(Call& call) {
   began_us_ = call.service().mono_us();
+  database_ = session_.database();
   seed_ = static_cast<int32_t>(hub_.random());
   for (const std::string_view name : key_names_) {
-    runs_apart_ = runs_apart_ || make_key(name, hub_.partitions()).partition !=
-                                     make_key(key_names_.front(), hub_.partitions()).partition;
+    runs_apart_ =
+        runs_apart_ || session_.key(name).partition != session_.key(key_names_.front()).partition;
   }
   if (!runs_apart_ && !key_names_.empty()) {
-    line_ = make_key(key_names_.front(), hub_.partitions()).hash;
+    line_ = session_.key(key_names_.front()).hash;
+    slot_ = session_.key(key_names_.front()).slot;
     line_token_ = call.own_token();
     is_in_line_ = true;
     if (!hub_.scripts().enter_line(line_, line_token_)) {
@@ -127,7 +142,23 @@ void ScriptRun::start(Call& call) {
       return;
     }
   }
-  begin(call);
+  begin_in_turn(call);
+}
+
+void ScriptRun::begin_in_turn(Call& call) {
+  const ScriptClaims::Ticket ticket = claim_.value_or(ScriptClaims::last_ticket(slot_));
+  if (is_in_line_ && !reads_only_ &&
+      hub_.script_claims().waits(ticket, line_token_, call.service().mono_ms())) {
+    wait_ = Wait::kClaim;
+    call.note_waits();
+  } else {
+    begin(call);
+  }
+}
+
+void ScriptRun::claim_slot() {
+  claim_ = claim_.value_or(ScriptClaims::ticket(keys_.first_key().slot, began_ms_, hub_.random()));
+  hub_.service().announce({.kind = Question::Kind::kClaim, .number = *claim_});
 }
 
 /// The first time, and whenever its keys have changed.
@@ -158,7 +189,7 @@ void ScriptRun::begin(Call& call) {
       const bool is_new = std::none_of(asked_.begin(), asked_.end(),
                                        [&](const Asked& asked) { return asked.key.key == name; });
       if (is_new) {
-        asked_.emplace_back().key = make_key(name, hub_.partitions());
+        asked_.emplace_back().key = hub_.layout().client_key(database_, name);
       }
     }
   }
@@ -323,6 +354,18 @@ void ScriptRun::end_if_unwanted(Call& call) {
   }
 }
 
+/// One that only reads may be dropped with its client, and is in nobody's way.
+void ScriptRun::turn_busy_if_slow(Call& call) {
+  const bool is_slow =
+      call.service().mono_us() - began_us_ >= uint64_t{hub_.settings().busy_script_ms} * 1000;
+  if (is_slow && !is_busy_ && !runs_apart_ && keys_.size() > 0 && runs_script(call.spec())) {
+    is_busy_ = true;
+    const WorkerScripts::Busy busy{session_.info().id, keys_.first_key().database,
+                                   keys_.first_key().partition, is_function()};
+    call.service().run_at_hubs([busy](SessionHub& hub) { hub.scripts().busy().push_back(busy); });
+  }
+}
+
 // --- the end ---
 
 void ScriptRun::end_script(Call& call) {
@@ -394,7 +437,8 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
     call.error("TRYAGAIN others write the script's keys faster than it runs, nothing was applied");
   } else {
     reads_quorum_ = true;
-    begin(call);
+    claim_slot();
+    begin_in_turn(call);
   }
 }
 
@@ -449,16 +493,19 @@ void ScriptRun::operation_done(Call& call, uint32_t part, Outcome& outcome) {
 void ScriptRun::number_done(Call& call, uint64_t number) {
   if (wait_ == Wait::kLine) {
     if (hub_.scripts().has_turn(line_, line_token_)) {
-      begin(call);
+      begin_in_turn(call);
     } else {
       is_in_line_ = false;
       call.error("TRYAGAIN another script uses the key for long, nothing was applied");
     }
+  } else if (wait_ == Wait::kClaim) {
+    begin(call);
   } else if (wait_ == Wait::kTurn) {
     if (is_in_line_) {
       hub_.scripts().end_long_waits(line_);
     }
     end_if_unwanted(call);
+    turn_busy_if_slow(call);
     place_->runner->begin_turn();
     go_on(call);
   } else if (place_->session->number_done(number)) {
@@ -474,7 +521,7 @@ void ScriptRun::scan_done(Call& call, ScanPage& page) {
 
 void ScriptRun::keys_done(Call& call, std::vector<std::string>& keys) {
   if (wait_ == Wait::kCount) {
-    take_counts(call, keys);
+    take_count(call, unpack_tally(keys)[""]);
   } else if (place_->session->keys_done(keys)) {
     take_reply(call);
   }

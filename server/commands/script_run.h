@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -57,6 +58,7 @@ class ScriptRun final : public Task, private RunningScript {
 
   enum class Wait : uint8_t {
     kLine,     // for the scripts before it that begin with the same key
+    kClaim,    // of another script
     kTurn,     // as it has run for a while
     kKeys,     // for keys to be read
     kCommand,  // for what a command asked of the node
@@ -71,6 +73,8 @@ class ScriptRun final : public Task, private RunningScript {
   bool has_written() const override;
   void kill() override;
 
+  void begin_in_turn(Call& call);
+  void claim_slot();
   void begin(Call& call);
   void read_keys(Call& call);
   void keys_read(Call& call);
@@ -78,6 +82,7 @@ class ScriptRun final : public Task, private RunningScript {
   bool start_runner(Call& call);
   bool end_load(Call& call);
   void go_on(Call& call);
+  bool follows_select(Call& call);
   bool carry_out(Call& call);
   const CommandSpec* check_command(Call& call);
   void check_access(Call& call);
@@ -87,10 +92,11 @@ class ScriptRun final : public Task, private RunningScript {
   bool run_at_node(const CommandSpec& spec);
   void run_apart(Call& call);
   bool publish_later(Call& call, const CommandSpec& spec);
-  void take_counts(Call& call, const std::vector<std::string>& counts);
+  void take_count(Call& call, uint64_t receivers);
   bool give_up(std::string_view text);
   bool is_abandoned(Call& call);
   void end_if_unwanted(Call& call);
+  void turn_busy_if_slow(Call& call);
   void take_reply(Call& call);
   void end_script(Call& call);
   void write(Call& call);
@@ -126,8 +132,12 @@ class ScriptRun final : public Task, private RunningScript {
   bool reads_quorum_;        // else one copy, as the transaction will tell whether that was right
   bool has_sent_write_ = false;
   bool is_killed_ = false;
+  bool is_busy_ = false;  // see WorkerScripts::Busy
   Wait wait_ = Wait::kLine;
   bool is_in_line_ = false;
+  uint8_t database_ = 0;  // of the keys that it names
+  SlotIndex slot_ = 0;    // of the first of them
+  std::optional<ScriptClaims::Ticket> claim_;
   uint64_t line_ = 0;
   ClientToken line_token_ = 0;
 

@@ -35,31 +35,6 @@ class Info final : public Task {
   void text_done(Call& call, std::string& text) override { call.reply().verbatim("txt", text); }
 };
 
-class Flush final : public Task {
- public:
-  void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.flush_all(token); });
-  }
-  void status_done(Call& call, std::string& error) override {
-    if (error.empty()) {
-      call.reply().ok();
-    } else {
-      call.error(error);
-    }
-  }
-};
-
-class CountKeys final : public Task {
- public:
-  void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.count_keys(token); });
-  }
-  void number_done(Call& call, uint64_t number) override {
-    call.reply().integer(static_cast<int64_t>(number));
-  }
-  void status_done(Call& call, std::string& error) override { call.error(error); }
-};
-
 void run_info(Call& call) {
   call.start(std::make_unique<Info>());
 }
@@ -81,23 +56,6 @@ void run_time(Call& call) {
   reply.bulk(std::to_string(now_ms % 1000 * 1000));
 }
 
-void run_dbsize(Call& call) {
-  call.start(std::make_unique<CountKeys>());
-}
-
-void run_flush(Call& call) {
-  const bool valid =
-      call.arg_count() == 1 ||
-      (call.arg_count() == 2 && (is_word(call.arg(1), "async") || is_word(call.arg(1), "sync")));
-  if (!valid) {
-    call.error(error_text::kSyntax);
-    return;
-  }
-  call.session().forget_last_write();
-  call.start(std::make_unique<Flush>());
-}
-
-/// There are no functions, so none is left.
 void run_shutdown(Call& call) {
   bool save = false;
   bool nosave = false;
@@ -126,48 +84,32 @@ void run_shutdown(Call& call) {
   call.service().shut_down();
 }
 
+void run_module_list(Call& call) {
+  call.reply().array(0);
+}
+
+constexpr CommandSpec kModuleSubcommands[] = {
+    {.name = "module|help",
+     .id = CommandId::kModuleHelp,
+     .run = run_help,
+     .arity = 2,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale},
+     .group = "server",
+     .since = "5.0.0",
+     .complexity = "O(1)",
+     .summary = "Lists the subcommands."},
+    {.name = "module|list",
+     .id = CommandId::kModuleList,
+     .run = run_module_list,
+     .arity = 2,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript},
+     .group = "server",
+     .since = "4.0.0",
+     .complexity = "O(1)",
+     .summary = "Answers an empty list: there are no modules."},
+};
+
 constexpr CommandSpec kServerCommands[] = {
-    {.name = "dbsize",
-     .id = CommandId::kDbsize,
-     .run = run_dbsize,
-     .waits_for_all = true,
-     .needs_cluster = true,
-     .arity = 1,
-     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .group = "server",
-     .since = "1.0.0",
-     .complexity = "O(N) in the number of keys",
-     .summary = "Counts the keys of the store.",
-     .tips = "request_policy:all_shards response_policy:agg_sum"},
-    {.name = "flushall",
-     .id = CommandId::kFlushall,
-     .run = run_flush,
-     .waits_for_all = true,
-     .needs_cluster = true,
-     .arity = -1,
-     .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
-     .group = "server",
-     .since = "1.0.0",
-     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
-     .summary = "Deletes every key of the store.",
-     .syntax = "[ASYNC | SYNC]",
-     .tips = "request_policy:all_shards response_policy:all_succeeded"},
-    {.name = "flushdb",
-     .id = CommandId::kFlushdb,
-     .run = run_flush,
-     .waits_for_all = true,
-     .needs_cluster = true,
-     .arity = -1,
-     .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
-     .group = "server",
-     .since = "1.0.0",
-     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
-     .summary = "Deletes every key of the chosen database, which is the store.",
-     .syntax = "[ASYNC | SYNC]",
-     .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "info",
      .id = CommandId::kInfo,
      .run = run_info,
@@ -181,6 +123,14 @@ constexpr CommandSpec kServerCommands[] = {
      .summary = "Reports on the node, all of it or by section.",
      .syntax = "[section ...]",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
+    {.name = "module",
+     .id = CommandId::kModule,
+     .arity = -2,
+     .group = "server",
+     .since = "4.0.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Tells programs that look for Redis's modules that there are none.",
+     .subcommands = kModuleSubcommands},
     {.name = "role",
      .id = CommandId::kRole,
      .run = run_role,

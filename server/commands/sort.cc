@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/record/key.h"
 #include "replication/types/string_read.h"
 #include "server/commands/elements.h"
 #include "server/commands/families.h"
@@ -280,7 +279,7 @@ class Sort final : public Stages {
       const Lookup& lookup = wanted_[wanted_.size() - count + i].lookup;
       Operation read;
       read.kind = OpKind::kRead;
-      read.key = make_key(lookup.key, call.hub().partitions());
+      read.key = call.session().key(lookup.key);
       if (!lookup.field.empty()) {
         ElementRequest request;
         request.what = ElementRequest::What::kFind;

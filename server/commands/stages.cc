@@ -3,7 +3,6 @@
 #include <memory>
 #include <utility>
 
-#include "protocol/record/key.h"
 #include "server/session/invariant.h"
 #include "server/session/outcome_text.h"
 
@@ -30,7 +29,7 @@ void Stages::tell_stages(Call&) {
 Operation Stages::operation(Call& call, OpKind kind, size_t key_index) const {
   Operation operation;
   operation.kind = kind;
-  operation.key = make_key(args_[key_index], call.hub().partitions());
+  operation.key = call.session().key(args_[key_index]);
   return operation;
 }
 

@@ -36,9 +36,15 @@ std::string dot_text(const Dot& dot) {
   return hex(dot.actor) + "@" + std::to_string(dot.stamp);
 }
 
+/// What a context is bound to: the key with its database, wherever it lies.
+std::string bound_name(Call& call, std::string_view key) {
+  return full_pattern(call.database_id(), key);
+}
+
 std::string context_text(Call& call, std::string_view key, const ClientContext& context) {
   ContextCodec* codec = call.hub().contexts();
-  return codec != nullptr && !context.empty() ? codec->encode(key, context) : std::string();
+  return codec != nullptr && !context.empty() ? codec->encode(bound_name(call, key), context)
+                                              : std::string();
 }
 
 std::string_view bad_context_text(ContextStatus status) {
@@ -69,8 +75,9 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
     return true;
   }
   ContextCodec* codec = call.hub().contexts();
-  const ContextStatus status =
-      codec != nullptr ? codec->decode(key, text, context) : ContextStatus::kForged;
+  const ContextStatus status = codec != nullptr
+                                   ? codec->decode(bound_name(call, key), text, context)
+                                   : ContextStatus::kForged;
   if (status != ContextStatus::kOk) {
     refuse_context(call, status);
     return false;
@@ -274,7 +281,7 @@ void tell_explanation(Call& call, Outcome& outcome) {
     return;
   }
   const auto slot = static_cast<SlotIndex>(call.slot().number);
-  const PartitionIndex partition = call.hub().partitions().of(call.slot().key, slot);
+  const PartitionIndex partition = call.session().key(call.slot().key).partition;
   size_t answered = 0;
   bool agree = true;
   const ReplicaReport* first = nullptr;

@@ -25,7 +25,8 @@ class Watch final : public Stages {
         return;
       }
       for (size_t i = 0; i < outcomes.size(); ++i) {
-        answered.session().watches().add(arg(i + 1), witness(outcomes[i].state, answered.now_ms()));
+        answered.session().watches().add(answered.session().key(arg(i + 1)),
+                                         witness(outcomes[i].state, answered.now_ms()));
       }
       answered.reply().ok();
     });

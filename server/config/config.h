@@ -87,9 +87,11 @@ struct Config {
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;
   uint32_t timeout_s = 0;
-  uint32_t tcp_keepalive_s = 300;               // 0: none
-  uint32_t notify_events = 0;                   // event_class bits; 0: none
-  int64_t slowlog_log_slower_than_us = 10'000;  // negative: none
+  uint32_t tcp_keepalive_s = 300;                // 0: none
+  uint32_t notify_events = 0;                    // event_class bits; 0: none
+  bool is_pubsub_of_cluster = true;              // pubsub-scope
+  uint64_t tracking_table_max_keys = 1'000'000;  // 0: no limit
+  int64_t slowlog_log_slower_than_us = 10'000;   // negative: none
   uint64_t slowlog_max_len = 128;
   uint64_t acllog_max_len = 128;
   uint32_t busy_reply_threshold_ms = 5000;

@@ -18,6 +18,7 @@ constexpr Choice<DurabilityDirective> kDurabilities[] = {{"none", DurabilityDire
                                                          {"async", DurabilityDirective::kAsync},
                                                          {"group", DurabilityDirective::kGroup}};
 constexpr Choice<bool> kYesOrNo[] = {{"yes", true}, {"no", false}};
+constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
 constexpr Choice<TlsClients> kTlsClients[] = {
     {"yes", TlsClients::kYes}, {"no", TlsClients::kNo}, {"optional", TlsClients::kOptional}};
 constexpr Choice<LogVerbosity> kLogLevels[] = {{"debug", LogVerbosity::kDebug},
@@ -353,8 +354,16 @@ constexpr Directive kDirectives[] = {
      "TLS between nodes, each of which shows its certificate. For all nodes alike.",
      set_choice<&Config::tls_peers, kYesOrNo>, print_choice<&Config::tls_peers, kYesOrNo>},
     {"notify-keyspace-events", "CLASSES", "", kRuntime, kOnce,
-     "Which changes of keys are published to this node's clients, as letters: K by key, E by event, g, $ or A of "
-     "which kind; empty: none.", set_notify_events, print_notify_events},
+     "Which changes of keys are published, by Redis's letters: K by key, E by event, and A or some of g$lshzxt for "
+     "their kinds, n for new keys, m for misses; empty: none. CONFIG SET gives it to all nodes.",
+     set_notify_events, print_notify_events},
+    {"pubsub-scope", "cluster|node", "cluster", kRuntime, kOnce,
+     "For whom keyspace events, PUBSUB and the count of PUBLISH speak. `node` is for cluster clients that listen at "
+     "every node and add up.",
+     set_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>, print_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>},
+    {"tracking-table-max-keys", "NUMBER", "1000000", kRuntime, kOnce,
+     "Keys that the node remembers for its clients' caches; above it they are told to drop some. 0: no limit.",
+     set_number<&Config::tracking_table_max_keys, 0, UINT32_MAX>, print_number<&Config::tracking_table_max_keys>},
     {"slowlog-log-slower-than", "MICROSECONDS", "10000", kRuntime, kOnce,
      "From when a command is slow, from its start to its answer; 0: every one is, -1: none is.",
      set_slow_from, print_slow_from},
@@ -363,7 +372,10 @@ constexpr Directive kDirectives[] = {
     {"acllog-max-len", "NUMBER", "128", kRuntime, kOnce, "Refusals that ACL LOG keeps.",
      set_number<&Config::acllog_max_len, 0, 1'000'000>, print_number<&Config::acllog_max_len>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
-     "From when on SCRIPT KILL and FUNCTION KILL end a script. It never stops others.",
+     "From when on SCRIPT KILL and FUNCTION KILL end a script, and commands on keys of its partition answer BUSY at "
+     "its node.",
+     set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>},
+    {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
      set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>},
     {"loglevel", "debug|verbose|notice|warning", "notice", kRuntime, kOnce, "How much is logged.",
      set_choice<&Config::loglevel, kLogLevels>, print_choice<&Config::loglevel, kLogLevels>},

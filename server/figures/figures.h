@@ -13,12 +13,26 @@
 #include "server/figures/peer_link_metrics.h"
 #include "server/session/channels.h"
 #include "server/session/stats.h"
+#include "server/session/tracking.h"
 
 namespace kindred {
 
 /// By BackgroundWork.
 inline constexpr std::string_view kBackgroundWorkNames[kBackgroundWorks] = {
     "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
+
+/// Of the live keys of which the node holds a copy.
+struct KeyFigures {
+  uint64_t keys = 0;
+  uint64_t expiring = 0;
+  uint64_t time_left_ms = 0;  // of those, added up
+
+  void add(const KeyFigures& other) {
+    keys += other.keys;
+    expiring += other.expiring;
+    time_left_ms += other.time_left_ms;
+  }
+};
 
 /// What one worker counts, taken on its thread; sums over the workers are the node's.
 struct WorkerFigures {
@@ -30,8 +44,12 @@ struct WorkerFigures {
   uint64_t clients = 0;
   uint64_t waiting_clients = 0;  // for keys
   uint64_t operations_in_flight = 0;
-  uint64_t keys = 0;
-  uint64_t expiring_keys = 0;
+  std::array<KeyFigures, kDatabases> databases{};  // by number
+  uint64_t expired_keys = 0;
+  uint64_t lua_bytes = 0;
+  uint64_t input_bytes_max = 0;  // of one client, now
+  uint64_t output_bytes_max = 0;
+  Tracking::Figures tracking;
   LiveCount::SiblingHistogram by_siblings{};
   LiveCount::SiblingHistogram by_clock{};
   ActorId actor = 0;  // of the first partition held
@@ -47,6 +65,13 @@ struct WorkerFigures {
 
   size_t listened_count(ListenKind kind) const {
     return listened[static_cast<size_t>(kind)].size();
+  }
+  KeyFigures all_databases() const {
+    KeyFigures all;
+    for (const KeyFigures& database : databases) {
+      all.add(database);
+    }
+    return all;
   }
   void add(const WorkerFigures& other);
 };
@@ -80,6 +105,7 @@ struct NodeFigures {
   int64_t clock_offset_ms = 0;
   uint64_t membership_rejected = 0;
   uint64_t uptime_s = 0;
+  uint64_t startup_bytes = 0;  // in use before the first client came
   uint64_t unix_ms = 0;
   uint64_t maxclients = 0;
   uint64_t scripts = 0;  // that the node knows

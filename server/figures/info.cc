@@ -42,10 +42,21 @@ std::string human_bytes(uint64_t bytes) {
   return text;
 }
 
-std::string kilobytes(uint64_t bytes) {
+std::string ratio(uint64_t part, uint64_t whole) {
   char text[32];
-  std::snprintf(text, sizeof text, "%.2f", static_cast<double>(bytes) / 1024);
+  std::snprintf(text, sizeof text, "%.2f",
+                static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1)));
   return text;
+}
+
+std::string kilobytes(uint64_t bytes) {
+  return ratio(bytes, 1024);
+}
+
+/// Two lines: how much more `outer` is than `inner`.
+void overhead_lines(std::string* out, const std::string& name, uint64_t outer, uint64_t inner) {
+  line(out, name + "_ratio", ratio(outer, inner));
+  line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
 }
 
 std::string hex(uint64_t number) {
@@ -64,7 +75,11 @@ void server_section(const NodeFigures& figures, std::string* out) {
   line(out, "redis_mode", "cluster");
   line(out, "os", std::string(system.sysname) + " " + system.release + " " + system.machine);
   line(out, "arch_bits", uint64_t{64});
+  line(out, "monotonic_clock", "POSIX clock_gettime");
   line(out, "multiplexing_api", "epoll");
+  line(out, "gcc_version",
+       std::to_string(__GNUC__) + "." + std::to_string(__GNUC_MINOR__) + "." +
+           std::to_string(__GNUC_PATCHLEVEL__));
   line(out, "process_id", static_cast<uint64_t>(::getpid()));
   line(out, "process_supervised", ::getenv("NOTIFY_SOCKET") != nullptr ? "systemd" : "no");
   line(out, "run_id", hex(figures.node_id) + hex(figures.node_id) + "00000000");
@@ -82,24 +97,39 @@ void clients_section(const NodeFigures& figures, std::string* out) {
   line(out, "connected_clients", figures.sum.clients);
   line(out, "cluster_connections", uint64_t{0});
   line(out, "maxclients", figures.maxclients);
+  line(out, "client_recent_max_input_buffer", figures.sum.input_bytes_max);
+  line(out, "client_recent_max_output_buffer", figures.sum.output_bytes_max);
   line(out, "blocked_clients", figures.sum.waiting_clients);
-  line(out, "tracking_clients", uint64_t{0});
+  line(out, "tracking_clients", figures.sum.tracking.clients);
   line(out, "clients_in_timeout_table", uint64_t{0});
 }
 
 void memory_section(const NodeFigures& figures, std::string* out) {
   const ProcessFigures process = process_figures();
-  char fragmentation[32];
-  std::snprintf(fragmentation, sizeof fragmentation, "%.2f",
-                static_cast<double>(process.resident_bytes) /
-                    static_cast<double>(std::max<uint64_t>(process.used_bytes, 1)));
+  const uint64_t overhead_bytes = figures.startup_bytes + figures.client_bytes;
   line(out, "used_memory", process.used_bytes);
   line(out, "used_memory_human", human_bytes(process.used_bytes));
   line(out, "used_memory_rss", process.resident_bytes);
   line(out, "used_memory_rss_human", human_bytes(process.resident_bytes));
   line(out, "used_memory_peak", process.resident_peak_bytes);
   line(out, "used_memory_peak_human", human_bytes(process.resident_peak_bytes));
+  line(out, "used_memory_peak_perc",
+       ratio(100 * process.resident_bytes, process.resident_peak_bytes) + "%");
+  line(out, "used_memory_overhead", overhead_bytes);
+  line(out, "used_memory_startup", figures.startup_bytes);
   line(out, "used_memory_dataset", figures.sum.engine.data_bytes);
+  line(
+      out, "used_memory_dataset_perc",
+      ratio(100 * std::min(figures.sum.engine.data_bytes, process.used_bytes), process.used_bytes) +
+          "%");
+  line(out, "allocator_allocated", process.used_bytes);
+  line(out, "allocator_active", process.held_bytes);
+  line(out, "allocator_resident", std::min(process.held_bytes, process.resident_bytes));
+  overhead_lines(out, "allocator_frag", process.held_bytes, process.used_bytes);
+  line(out, "used_memory_lua", figures.sum.lua_bytes);
+  line(out, "used_memory_lua_human", human_bytes(figures.sum.lua_bytes));
+  line(out, "used_memory_vm_total", figures.sum.lua_bytes);
+  line(out, "used_memory_vm_total_human", human_bytes(figures.sum.lua_bytes));
   line(out, "number_of_cached_scripts", figures.scripts);
   line(out, "number_of_functions", figures.functions);
   line(out, "number_of_libraries", figures.libraries);
@@ -111,7 +141,7 @@ void memory_section(const NodeFigures& figures, std::string* out) {
   line(out, "maxmemory_clients", figures.client_bytes_max);
   line(out, "mem_clients_slaves", uint64_t{0});
   line(out, "mem_clients_normal", figures.client_bytes);
-  line(out, "mem_fragmentation_ratio", fragmentation);
+  overhead_lines(out, "mem_fragmentation", process.resident_bytes, process.used_bytes);
   line(out, "mem_allocator", "libc");
 }
 
@@ -164,10 +194,12 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "instantaneous_ops_per_sec", sessions.commands_per_s);
   line(out, "total_net_input_bytes", sessions.bytes_received);
   line(out, "total_net_output_bytes", sessions.bytes_sent);
+  line(out, "total_net_repl_input_bytes", figures.links.bytes_received);
+  line(out, "total_net_repl_output_bytes", figures.links.bytes_sent);
   line(out, "instantaneous_input_kbps", kilobytes(sessions.received_bytes_per_s));
   line(out, "instantaneous_output_kbps", kilobytes(sessions.sent_bytes_per_s));
   line(out, "rejected_connections", figures.rejected_connections);
-  line(out, "expired_keys", uint64_t{0});
+  line(out, "expired_keys", figures.sum.expired_keys);
   line(out, "evicted_keys", uint64_t{0});
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "keyspace_hits", sessions.keyspace_hits);
@@ -175,7 +207,12 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "pubsub_channels", figures.sum.listened_count(ListenKind::kChannel));
   line(out, "pubsub_patterns", figures.sum.listened_count(ListenKind::kPattern));
   line(out, "pubsubshard_channels", figures.sum.listened_count(ListenKind::kShardChannel));
+  line(out, "tracking_total_keys", figures.sum.tracking.keys);
+  line(out, "tracking_total_items", figures.sum.tracking.items);
+  line(out, "tracking_total_prefixes", figures.sum.tracking.prefixes);
   line(out, "total_error_replies", sessions.error_replies);
+  line(out, "total_reads_processed", sessions.reads);
+  line(out, "total_writes_processed", sessions.writes);
   line(out, "peer_input_bytes", figures.links.bytes_received);
   line(out, "peer_output_bytes", figures.links.bytes_sent);
   line(out, "peer_frames_received", figures.links.frames_received);
@@ -188,6 +225,7 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   const ShardMetrics& shard = figures.sum.shard;
   line(out, "role", "master");
   line(out, "connected_slaves", uint64_t{0});
+  line(out, "master_failover_state", "no-failover");
   line(out, "master_repl_offset", uint64_t{0});
   line(out, "coordinated_reads", shard.coordinated_reads);
   line(out, "coordinated_writes", shard.coordinated_writes);
@@ -220,6 +258,8 @@ void cpu_section(const NodeFigures&, std::string* out) {
   const ProcessFigures process = process_figures();
   line(out, "used_cpu_sys", seconds(process.system_cpu_us));
   line(out, "used_cpu_user", seconds(process.user_cpu_us));
+  line(out, "used_cpu_sys_main_thread", seconds(process.thread_system_cpu_us));
+  line(out, "used_cpu_user_main_thread", seconds(process.thread_user_cpu_us));
 }
 
 void command_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
@@ -283,10 +323,13 @@ void cluster_section(const NodeFigures&, std::string* out) {
 }
 
 void keyspace_section(const NodeFigures& figures, std::string* out) {
-  if (figures.sum.keys > 0) {
-    line(out, "db0",
-         "keys=" + std::to_string(figures.sum.keys) +
-             ",expires=" + std::to_string(figures.sum.expiring_keys) + ",avg_ttl=0");
+  for (size_t number = 0; number < kDatabases; ++number) {
+    if (const KeyFigures& own = figures.sum.databases[number]; own.keys > 0) {
+      line(out, "db" + std::to_string(number),
+           "keys=" + std::to_string(own.keys) + ",expires=" + std::to_string(own.expiring) +
+               ",avg_ttl=" +
+               std::to_string(own.expiring == 0 ? 0 : own.time_left_ms / own.expiring));
+    }
   }
 }
 
@@ -392,6 +435,7 @@ constexpr Section kSections[] = {
     {"Stats", true, stats_section},
     {"Replication", true, replication_section},
     {"CPU", true, cpu_section},
+    {"Modules", true, [](const NodeFigures&, std::string*) {}},
     {"Commandstats", false, commandstats_section},
     {"Errorstats", true, errorstats_section},
     {"Latencystats", false, latencystats_section},
@@ -416,74 +460,6 @@ bool is_wanted(const Section& section, const std::vector<std::string>& names) {
 }
 
 }  // namespace
-
-void WorkerFigures::add(const WorkerFigures& other) {
-  sessions.add(other.sessions);
-  background.add(other.background);
-  shard.coordinated_reads += other.shard.coordinated_reads;
-  shard.coordinated_writes += other.shard.coordinated_writes;
-  shard.passed_on_requests += other.shard.passed_on_requests;
-  shard.read_repairs += other.shard.read_repairs;
-  shard.read_repairs_left += other.shard.read_repairs_left;
-  shard.quorum_failures += other.shard.quorum_failures;
-  shard.restamped_writes += other.shard.restamped_writes;
-  shard.recomputed_modifications += other.shard.recomputed_modifications;
-  shard.hedged_reads += other.shard.hedged_reads;
-  shard.overload_refusals += other.shard.overload_refusals;
-  shard.conflicts_seen += other.shard.conflicts_seen;
-  shard.conflicts_hidden += other.shard.conflicts_hidden;
-  shard.stale_reads += other.shard.stale_reads;
-  shard.quarantined_records += other.shard.quarantined_records;
-  shard.damaged_records_received += other.shard.damaged_records_received;
-  shard.storage_failures += other.shard.storage_failures;
-  shard.filled_copies += other.shard.filled_copies;
-  shard.exchanges += other.shard.exchanges;
-  shard.failed_exchanges += other.shard.failed_exchanges;
-  shard.exchanged_keys += other.shard.exchanged_keys;
-  shard.exchange_repairs += other.shard.exchange_repairs;
-  shard.exchanged_bytes += other.shard.exchanged_bytes;
-  shard.last_full_cycle_ms = std::max(shard.last_full_cycle_ms, other.shard.last_full_cycle_ms);
-  shard.reap_rounds += other.shard.reap_rounds;
-  shard.reaped_keys += other.shard.reaped_keys;
-  shard.pruned_keys += other.shard.pruned_keys;
-  shard.emptied_copies += other.shard.emptied_copies;
-  shard.restored_copies += other.shard.restored_copies;
-  shard.checked_copies += other.shard.checked_copies;
-  shard.mended_copies += other.shard.mended_copies;
-  shard.rounds_disbelieved += other.shard.rounds_disbelieved;
-  shard.reap_waiting += other.shard.reap_waiting;
-  shard.reap_held_up_by =
-      shard.reap_held_up_by != 0 ? shard.reap_held_up_by : other.shard.reap_held_up_by;
-  tree_bytes += other.tree_bytes;
-  shard.hints_refused += other.shard.hints_refused;
-  shard.fallback_coordinated += other.shard.fallback_coordinated;
-  hint_counts.add(other.hint_counts);
-  hints_pending += other.hints_pending;
-  clients += other.clients;
-  waiting_clients += other.waiting_clients;
-  operations_in_flight += other.operations_in_flight;
-  keys += other.keys;
-  expiring_keys += other.expiring_keys;
-  for (size_t i = 0; i < by_siblings.size(); ++i) {
-    by_siblings[i] += other.by_siblings[i];
-    by_clock[i] += other.by_clock[i];
-  }
-  actor = actor != 0 ? actor : other.actor;
-  filling_copies += other.filling_copies;
-  whole_copies += other.whole_copies;
-  failed_writes += other.failed_writes;
-  dropped_messages += other.dropped_messages;
-  engine.records += other.engine.records;
-  engine.data_bytes += other.engine.data_bytes;
-  engine.memory_bytes += other.engine.memory_bytes;
-  engine.disk_bytes += other.engine.disk_bytes;
-  for (size_t kind = 0; kind < listened.size(); ++kind) {
-    std::vector<uint64_t> all;
-    std::set_union(listened[kind].begin(), listened[kind].end(), other.listened[kind].begin(),
-                   other.listened[kind].end(), std::back_inserter(all));
-    listened[kind] = std::move(all);
-  }
-}
 
 std::string info_text(const NodeFigures& figures, const std::vector<std::string>& sections) {
   std::string out;

@@ -41,6 +41,10 @@ ProcessFigures process_figures() {
   figures.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page_bytes();
   figures.user_cpu_us = microseconds(usage.ru_utime);
   figures.system_cpu_us = microseconds(usage.ru_stime);
+  figures.held_bytes = heap.arena + heap.hblkhd;
+  ::getrusage(RUSAGE_THREAD, &usage);
+  figures.thread_user_cpu_us = microseconds(usage.ru_utime);
+  figures.thread_system_cpu_us = microseconds(usage.ru_stime);
   return figures;
 }
 

@@ -10,10 +10,12 @@ namespace {
 constexpr std::string_view kNobodyUp = "NOREPLICAS read needs R=1 replicas, up=0";
 }
 
-void KeyCounts::begin(Asker asker, uint32_t partition_count, uint32_t timeout_ms, uint64_t now_us) {
+void KeyCounts::begin(Asker asker, DatabaseId database, uint32_t partition_count,
+                      uint32_t timeout_ms, uint64_t now_us) {
   const auto at = counts_.try_emplace(++last_number_).first;
   Count& count = at->second;
   count.asker = asker;
+  count.database = database;
   count.timeout_ms = timeout_ms;
   count.patience_ends_us = now_us + uint64_t{timeout_ms} * 500;
   count.deadline_us = now_us + uint64_t{timeout_ms} * 1000;
@@ -46,7 +48,7 @@ bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
   for (auto& [holder, asked] : by_holder) {
     const uint64_t question = ++last_number_;
     count.open[question] = {holder, asked};
-    ports_.ask_count(holder, question, std::move(asked));
+    ports_.ask_count(holder, question, count.database, std::move(asked));
   }
   return true;
 }

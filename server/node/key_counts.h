@@ -21,7 +21,8 @@ class KeyCountPorts {
   virtual std::vector<NodeId> owners_in_reach(uint16_t partition) = 0;
   virtual bool is_in_reach(NodeId node) = 0;
   /// Asks a node for the live keys in its copies; KeyCounts::answered() brings them, or never.
-  virtual void ask_count(NodeId holder, uint64_t question, std::vector<uint16_t> partitions) = 0;
+  virtual void ask_count(NodeId holder, uint64_t question, DatabaseId database,
+                         std::vector<uint16_t> partitions) = 0;
   virtual void counted(Asker asker, uint64_t keys) = 0;
   /// `error` is an error line without '-'.
   virtual void count_failed(Asker asker, std::string_view error) = 0;
@@ -35,7 +36,8 @@ class KeyCounts {
   /// `ports` outlives the counts.
   explicit KeyCounts(KeyCountPorts& ports) : ports_(ports) {}
 
-  void begin(Asker asker, uint32_t partition_count, uint32_t timeout_ms, uint64_t now_us);
+  void begin(Asker asker, DatabaseId database, uint32_t partition_count, uint32_t timeout_ms,
+             uint64_t now_us);
   void answered(uint64_t question, uint64_t keys);
   /// Every few ms while not idle().
   void tick(uint64_t now_us);
@@ -48,6 +50,7 @@ class KeyCounts {
   };
   struct Count {
     Asker asker;
+    DatabaseId database = 0;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
     uint64_t patience_ends_us = 0;  // for the nodes asked first

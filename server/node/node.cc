@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "protocol/membership/node_record_codec.h"
+#include "server/figures/process_figures.h"
 #include "server/node/backup_files.h"
 #include "server/node/boot.h"
 #include "server/node/service_manager.h"
@@ -164,6 +165,9 @@ int Node::run() {
   persist_retry_.emplace(loop, [this] { persist_next(); });
   reopen_check_.emplace(loop, [this] { reopen_when_writable(); });
   question_timer_.emplace(loop, [this] { end_late_questions(); });
+  regroup_timer_.emplace(loop, [this] { look_at_regrouping(); });
+  open_news();
+  startup_bytes_ = process_figures().used_bytes;
   write_pidfile();
   for (const auto& worker : workers_) {
     if (worker->index() != 0) {

@@ -24,10 +24,12 @@
 #include "server/node/background_thread.h"
 #include "server/node/boot.h"
 #include "server/node/key_counts.h"
+#include "server/node/news_desk.h"
 #include "server/node/node_directory.h"
 #include "server/node/node_shared.h"
 #include "server/node/peer_links.h"
 #include "server/node/worker.h"
+#include "server/routing/regrouper.h"
 #include "server/storage/held_writes.h"
 
 namespace kindred {
@@ -43,7 +45,8 @@ struct NextRun {
 class Node final : public NodeControl,
                    public MembershipPorts,
                    public PeerLinkEvents,
-                   private KeyCountPorts {
+                   private KeyCountPorts,
+                   private RegrouperPorts {
  public:
   struct Setup {
     Config config;
@@ -114,11 +117,23 @@ class Node final : public NodeControl,
   // Keyspaces, and what else the document says beside the ring (node_keyspaces.cc).
   /// `done` gets the outcome (see MembershipPorts::change_done).
   void edit_document(Membership::DocumentEdit edit,
-                     std::function<void(std::string_view error, uint64_t epoch)> done);
+                     std::function<void(std::string_view error, uint64_t epoch)> done) override;
+  void regroup(Asker asker, Keyspaces wanted, uint64_t count);
+  void look_at_regrouping();
+  void answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us);
+  std::shared_ptr<const ClusterDocument> document() override { return document_; }
+  NodeId driver_for(NodeId named) override;
+  void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
+  void carry_all(std::function<void(bool ok, uint64_t keys)> done) override;
+  void tell_operator(std::string_view text) override { log_.notice(text); }
   void after_all_workers(const std::function<void()>& done);
   void answer_count(Asker asker, const std::string& error, uint64_t count);
   /// Logs what the document's keyspaces ask and this node lacks, where they differ from `before`.
   void look_at_keyspaces(const Keyspaces& before, bool is_first);
+
+  // News (node_news.cc).
+  void open_news();
+  void refresh_news_peers();
 
   // Users (node_users.cc).
   std::string make_users();
@@ -167,10 +182,11 @@ class Node final : public NodeControl,
   // Questions to the whole node (node_questions.cc).
   std::vector<NodeId> owners_in_reach(uint16_t partition) override;
   bool is_in_reach(NodeId node) override;
-  void ask_count(NodeId holder, uint64_t question, std::vector<uint16_t> partitions) override;
+  void ask_count(NodeId holder, uint64_t question, DatabaseId database,
+                 std::vector<uint16_t> partitions) override;
   void counted(Asker asker, uint64_t keys) override;
   void count_failed(Asker asker, std::string_view error) override;
-  void count_own_keys(const std::vector<uint16_t>& partitions,
+  void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                       const std::function<void(uint64_t)>& done);
   void find_own_actors(const std::vector<ActorId>& actors,
                        const std::function<void(const std::vector<ActorId>&)>& done);
@@ -195,7 +211,6 @@ class Node final : public NodeControl,
   FrameOrigin origin() const;
   void end_late_questions();
   void answer_control(const LinkHello& from, const ControlMessage& message);
-  void publish(const Publication& publication);
   void load_scripts();
   void save_scripts();
   void take_script(std::string_view body);
@@ -213,8 +228,9 @@ class Node final : public NodeControl,
   void hear_libraries(const std::string& bytes);
   NodeFigures figures(const WorkerFigures& sum) const;
 
-  void flush_all(Asker asker) override;
-  void count_keys(Asker asker) override;
+  void flush(Asker asker, DatabaseSet databases) override;
+  void swap_databases(Asker asker, uint8_t one, uint8_t other) override;
+  void count_keys(Asker asker, DatabaseId database) override;
   void name_actors(Asker asker, std::vector<ActorId> actors) override;
   void tell_info(Asker asker, std::vector<std::string> sections) override;
   void tell_ring_figures(Asker asker) override;
@@ -228,7 +244,8 @@ class Node final : public NodeControl,
   void change_users(Asker asker, const UserChange& change) override;
   void set_config(Asker asker, std::vector<std::pair<std::string, std::string>> settings) override;
   void rewrite_config(Asker asker) override;
-  void spread(const Publication& publication) override;
+  void poll(Asker asker, Question question) override { news_->poll(asker, std::move(question)); }
+  void tell_changes(Changes changes) override { news_->tell_changes(std::move(changes)); }
   void keep_script(const Script& script) override;
   void tell_libraries(Asker asker, const LibraryNews& news) override;
   void stop() override;
@@ -313,6 +330,9 @@ class Node final : public NodeControl,
   std::optional<Timer> membership_timer_;
   std::optional<Timer> ready_timer_;
   std::optional<Timer> question_timer_;
+  std::optional<NewsDesk> news_;
+  std::optional<Regrouper> regrouper_;  // from the first document on
+  std::optional<Timer> regroup_timer_;
   std::vector<std::unique_ptr<SignalWatcher>> signals_;
 
   bool is_drained_ = false;  // RING DRAIN
@@ -351,6 +371,7 @@ class Node final : public NodeControl,
   std::map<FlushToken, Asker> flushes_;
   std::map<ChangeToken, std::function<void(std::string_view, uint64_t)>> ring_changes_;
   std::vector<MemberProgress> worker_progress_;
+  uint64_t startup_bytes_ = 0;
   uint64_t last_question_ = 0;
   uint64_t rejected_connections_ = 0;
   size_t next_worker_ = 0;

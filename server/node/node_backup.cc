@@ -109,6 +109,9 @@ std::string Node::why_no_checkpoint() const {
 }
 
 void Node::make_backup(const std::string& name, const BackupDone& done) {
+  if (document_ != nullptr && document_->regrouping.is_under_way()) {
+    return done("keys are being moved for a keyspace's TOGETHER");
+  }
   // A name that is told by a peer becomes a path here.
   const bool is_name = !name.empty() && name.front() != '.' && name.find('/') == std::string::npos;
   const std::string error = is_name ? why_no_checkpoint() : "no name for a backup";

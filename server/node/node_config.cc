@@ -36,9 +36,12 @@ std::string rewrite_file(const Config& config) {
 void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::string>> settings) {
   Config changed = *config_;
   std::string error = set_at_runtime(changed, settings);
-  const bool sets_password = std::any_of(settings.begin(), settings.end(), [](const auto& set) {
-    return lower_case(set.first) == "requirepass";
-  });
+  const auto sets = [&settings](std::string_view name) {
+    return std::ranges::any_of(settings,
+                               [name](const auto& set) { return lower_case(set.first) == name; });
+  };
+  const bool sets_password = sets("requirepass");
+  const bool sets_events = sets("notify-keyspace-events");
   if (error.empty() && sets_password && document_ != nullptr &&
       std::ranges::find(document_->users, kDefaultUser, &CommittedUser::name) !=
           document_->users.end()) {
@@ -81,6 +84,11 @@ void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::strin
       users->put(std::move(changed_user));
       own_users_ = std::move(users);
       take_users();
+    }
+    news_->set_config(*config_, sets_events);
+    if (sets_events) {
+      return news_->poll(Question{},
+                         [this, asker](const Tally&, bool) { answer_status(asker, ""); });
     }
   }
   answer_status(asker, error);

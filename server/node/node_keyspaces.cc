@@ -1,10 +1,13 @@
 // Keyspaces: what a client asks for goes into the cluster's document, and what that says is looked
 // at here for what this node can't do.
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
 
+#include "replication/keyspace/key_groups.h"
 #include "replication/keyspace/keyspace_words.h"
+#include "replication/membership/key_edits.h"
 #include "server/node/node.h"
 
 namespace kindred {
@@ -20,16 +23,16 @@ std::string known_names(const plugins::ResolverRegistry& resolvers) {
 }
 
 /// How many it concerned into `count`; as Membership::DocumentEdit.
-std::string apply_request(const KeyspaceRequest& request, ClusterDocument* next, uint64_t* count) {
+std::string apply_request(const KeyspaceRequest& request, Keyspaces* keyspaces, uint64_t* count) {
   *count = 0;
   if (request.kind == KeyspaceRequest::kSet) {
     *count = 1;
-    return put_keyspace(next->keyspaces, request.keyspace)
+    return put_keyspace(*keyspaces, request.keyspace)
                ? ""
                : "ERR there are " + std::to_string(kKeyspacesMax) + " keyspaces already";
   }
   for (const std::string& pattern : request.patterns) {
-    *count += remove_keyspace(next->keyspaces, pattern) ? 1 : 0;
+    *count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;
   }
   return "";
 }
@@ -53,12 +56,83 @@ void Node::change_keyspaces(Asker asker, const KeyspaceRequest& request) {
         "ERR this node knows no resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
   }
   const auto count = std::make_shared<uint64_t>(0);
+  Keyspaces wanted = document_->keyspaces;
+  if (apply_request(request, &wanted, count.get()).empty() &&
+      KeyGroups(wanted) != KeyGroups(document_->keyspaces)) {
+    return regroup(asker, std::move(wanted), *count);
+  }
   edit_document(
-      [request, count](ClusterDocument* next) { return apply_request(request, next, count.get()); },
+      [request, count](ClusterDocument* next) {
+        Keyspaces changed = next->keyspaces;
+        std::string error = apply_request(request, &changed, count.get());
+        if (next->regrouping.is_under_way() || KeyGroups(changed) != KeyGroups(next->keyspaces)) {
+          return std::string(kRegroupingUnderWay);
+        }
+        next->keyspaces = std::move(changed);
+        return error;
+      },
       [this, asker, count](std::string_view error, uint64_t /*epoch*/) {
         after_all_workers(
             [this, asker, count, text = std::string(error)] { answer_count(asker, text, *count); });
       });
+}
+
+void Node::regroup(Asker asker, Keyspaces wanted, uint64_t count) {
+  regrouper_->begin(
+      std::move(wanted),
+      [this, asker, count](std::string_view error) {
+        answer_count(asker, std::string(error), count);
+      },
+      Loop::mono_us() / 1000);
+  regroup_timer_->start(0, Regrouper::kTickMs);
+}
+
+void Node::look_at_regrouping() {
+  if (stopping_ || regrouper_->is_idle()) {
+    regroup_timer_->stop();
+  } else if (ready_) {
+    regrouper_->tick(Loop::mono_us() / 1000);
+  }
+}
+
+NodeId Node::driver_for(NodeId named) {
+  return is_in_reach(named) ? named : std::ranges::min(live_members().live);
+}
+
+void Node::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
+  news_->poll({.kind = Question::Kind::kState, .number = epoch},
+              [then = std::move(done)](Tally tally, bool all_answered) {
+                then({all_answered, tally[worker_state::kBehind] != 0,
+                      tally[worker_state::kWrites] != 0, tally[worker_state::kSweeps] != 0});
+              });
+}
+
+void Node::carry_all(std::function<void(bool ok, uint64_t keys)> done) {
+  workers_.front()->hub().router().carrier().carry_all(std::move(done));
+}
+
+void Node::swap_databases(Asker asker, uint8_t one, uint8_t other) {
+  edit_document(
+      [one, other, seen = document_](ClusterDocument* next) {
+        return kindred::swap_databases(one, other, *seen, next);
+      },
+      [this, asker](std::string_view error, uint64_t epoch) {
+        if (!error.empty()) {
+          return answer_status(asker, std::string(error));
+        }
+        answer_once_known(asker, epoch,
+                          Loop::mono_us() + uint64_t{config_->request_timeout_ms} * 1000);
+      });
+}
+
+// Clients of the other nodes that ask after the answer find the change made.
+void Node::answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us) {
+  ask_members(epoch, [this, asker, epoch, deadline_us](const MembersState& members) {
+    if (members.any_behind && Loop::mono_us() < deadline_us) {
+      return answer_once_known(asker, epoch, deadline_us);
+    }
+    answer_status(asker, "");
+  });
 }
 
 // Once the mailboxes of all workers have been emptied of what is in them now.
@@ -89,7 +163,8 @@ void Node::look_at_keyspaces(const Keyspaces& before, bool is_first) {
     const Keyspace* earlier = find_pattern(before, keyspace.pattern);
     const bool is_new = earlier == nullptr || earlier->resolver != keyspace.resolver;
     if ((is_new || is_first) && !resolvers_.knows(keyspace.resolver)) {
-      log_.warning("Keyspace '" + keyspace.pattern + "' names the resolver '" + keyspace.resolver +
+      log_.warning("Keyspace '" + std::string(key_name(keyspace.pattern)) +
+                   "' names the resolver '" + keyspace.resolver +
                    "', which this node does not know: siblings of its keys stay unresolved here; "
                    "known:" +
                    known_names(resolvers_));

@@ -74,6 +74,7 @@ void Node::after_membership_step() {
       begin_serving();
     }
     refresh_view();
+    refresh_news_peers();
     compare_libraries();
   }
   const uint64_t now_us = Loop::mono_us();
@@ -247,12 +248,16 @@ void Node::installed(std::shared_ptr<const ClusterDocument> document, NodeId sel
   links_->set_cluster(document_->cluster_id);
   say_hello();
   if (is_first) {
+    regrouper_.emplace(self_, static_cast<RegrouperPorts&>(*this));
     installs_missing_ = worker_count_;
     if (worker_count_ > 1) {
       // A partition's worker is that of its slots, whatever the layer.
       router_.emplace(document_->ring.slot_partitions());
       routed_.resize(worker_count_);
     }
+  }
+  if (document_->regrouping.is_under_way()) {
+    regroup_timer_->start(0, Regrouper::kTickMs);
   }
   look_at_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
   if (is_first || before->users != document_->users) {
@@ -447,14 +452,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
       answer_control(from, message);
       return true;
     }
-    case FrameKind::kPublication: {
-      Publication publication;
-      if (!decode_publication(frame.payload, &publication)) {
-        return false;
-      }
-      publish(publication);
-      return true;
-    }
+    case FrameKind::kPublication:
+      return news_->receive(from.node, frame.payload);
     case FrameKind::kHello:
     case FrameKind::kPart:
       break;  // the links keep these to themselves

@@ -132,10 +132,10 @@ FrameOrigin Node::origin() const {
                               : FrameOrigin{document_->cluster_id, document_->generation};
 }
 
-void Node::flush_all(Asker asker) {
+void Node::flush(Asker asker, DatabaseSet databases) {
   const FlushToken token = ++last_question_;
   flushes_[token] = asker;
-  membership_->request_flush(token, local_time());
+  membership_->request_flush(token, local_time(), databases);
   after_membership_step();
 }
 
@@ -151,10 +151,10 @@ void Node::flush_done(FlushToken token, std::string_view error) {
   flushes_.erase(found);
 }
 
-void Node::count_keys(Asker asker) {
+void Node::count_keys(Asker asker, DatabaseId database) {
   question_timer_->start(kQuestionCheckMs, kQuestionCheckMs);
   const uint32_t partitions = document_ != nullptr ? document_->ring.partition_count() : 0;
-  key_counts_.begin(asker, partitions, config_->request_timeout_ms, Loop::mono_us());
+  key_counts_.begin(asker, database, partitions, config_->request_timeout_ms, Loop::mono_us());
 }
 
 // Copies that are whole count right, others perhaps; what this node holds needs no asking.
@@ -178,15 +178,16 @@ bool Node::is_in_reach(NodeId node) {
   return std::find(live.begin(), live.end(), node) != live.end();
 }
 
-void Node::ask_count(NodeId holder, uint64_t question, std::vector<uint16_t> partitions) {
+void Node::ask_count(NodeId holder, uint64_t question, DatabaseId database,
+                     std::vector<uint16_t> partitions) {
   if (holder == self_) {
-    count_own_keys(partitions,
+    count_own_keys(database, partitions,
                    [this, question](uint64_t keys) { key_counts_.answered(question, keys); });
     return;
   }
   std::string frame;
   encode_frame(FrameKind::kControl, origin(),
-               encode_control(CountKeys{question, std::move(partitions)}), &frame);
+               encode_control(CountKeys{question, std::move(partitions), database}), &frame);
   send_frame(holder, frame);
 }
 
@@ -204,16 +205,16 @@ void Node::count_failed(Asker asker, std::string_view error) {
 }
 
 // `done` runs on this thread, in a later turn.
-void Node::count_own_keys(const std::vector<uint16_t>& partitions,
+void Node::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                           const std::function<void(uint64_t)>& done) {
   struct Sum {
     size_t missing;
     uint64_t keys = 0;
   };
   const auto sum = std::make_shared<Sum>(Sum{workers_.size()});
-  post_to_all([this, partitions, sum, done](Worker& worker) {
+  post_to_all([this, database, partitions, sum, done](Worker& worker) {
     const uint64_t keys =
-        worker.driver() != nullptr ? worker.driver()->count_live_keys(partitions) : 0;
+        worker.driver() != nullptr ? worker.driver()->count_live_keys(database, partitions) : 0;
     workers_.front()->post_errand([sum, done, keys] {
       sum->keys += keys;
       if (--sum->missing == 0) {
@@ -363,33 +364,13 @@ void Node::answer_control(const LinkHello& from, const ControlMessage& message) 
     return;
   }
   const CountKeys& question = std::get<CountKeys>(message);
-  count_own_keys(question.partitions, [this, id = question.id,
-                                       address = from.peer_address](uint64_t keys) {
-    std::string frame;
-    encode_frame(FrameKind::kControl, origin(), encode_control(CountKeysReply{id, keys}), &frame);
-    links_->send(address, frame);
-  });
-}
-
-// Peers that know no publications are left out: they would close the link.
-void Node::spread(const Publication& publication) {
-  if (document_ == nullptr || document_->members.size() == 1) {
-    return;
-  }
-  std::string frame;
-  encode_frame(FrameKind::kPublication, origin(), encode_publication(publication), &frame);
-  for (const MemberStatus& status : shared_.member_statuses()) {
-    const auto known = capabilities_.find(status.id);
-    const bool takes = known != capabilities_.end() && (known->second & capability::kPubsub) != 0;
-    if (status.id != self_ && status.up && takes) {
-      send_frame(status.id, frame);
-    }
-  }
-}
-
-void Node::publish(const Publication& publication) {
-  const auto shared = std::make_shared<const Publication>(publication);
-  post_to_all([shared](Worker& worker) { worker.hub().publish(*shared); });
+  count_own_keys(question.database, question.partitions,
+                 [this, id = question.id, address = from.peer_address](uint64_t keys) {
+                   std::string frame;
+                   encode_frame(FrameKind::kControl, origin(),
+                                encode_control(CountKeysReply{id, keys}), &frame);
+                   links_->send(address, frame);
+                 });
 }
 
 void Node::tell_info(Asker asker, std::vector<std::string> sections) {
@@ -446,6 +427,7 @@ NodeFigures Node::figures(const WorkerFigures& sum) const {
   figures.uptime_s = static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::seconds>(std::chrono::steady_clock::now() - started_)
           .count());
+  figures.startup_bytes = startup_bytes_;
   figures.config_file = config_->config_file;
   figures.unix_ms = Loop::unix_ms();
   figures.maxclients = config_->maxclients;

@@ -35,6 +35,7 @@ struct NodeShared {
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()
+  std::atomic<bool> has_older_members{false};
   Transfers transfers;
 
   std::vector<MemberStatus> member_statuses() const {
@@ -65,8 +66,9 @@ using FiguresAnswer = std::function<void(RingFigures&&)>;
 class NodeControl {
  public:
   virtual ~NodeControl() = default;
-  virtual void flush_all(Asker asker) = 0;
-  virtual void count_keys(Asker asker) = 0;
+  virtual void flush(Asker asker, DatabaseSet databases) = 0;
+  virtual void swap_databases(Asker asker, uint8_t one, uint8_t other) = 0;
+  virtual void count_keys(Asker asker, DatabaseId database) = 0;
   virtual void name_actors(Asker asker, std::vector<ActorId> actors) = 0;
   virtual void tell_info(Asker asker, std::vector<std::string> sections) = 0;
   virtual void tell_ring_figures(Asker asker) = 0;
@@ -81,9 +83,9 @@ class NodeControl {
   virtual void set_config(Asker asker,
                           std::vector<std::pair<std::string, std::string>> settings) = 0;
   virtual void rewrite_config(Asker asker) = 0;
-  /// To the other nodes' clients.
-  virtual void spread(const Publication& publication) = 0;
   /// See NodeService.
+  virtual void poll(Asker asker, Question question) = 0;
+  virtual void tell_changes(Changes changes) = 0;
   virtual void keep_script(const Script& script) = 0;
   virtual void tell_libraries(Asker asker, const LibraryNews& news) = 0;
   virtual void stop() = 0;

@@ -81,6 +81,9 @@ std::string encode_control(const ControlMessage& message) {
     for (const uint16_t partition : count->partitions) {
       writer.u16(partition);
     }
+    if (count->database != 0) {
+      writer.u8(count->database);
+    }
   } else if (const auto* reply = std::get_if<CountKeysReply>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
     writer.u64(reply->id);
@@ -139,8 +142,10 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       for (size_t i = 0; i < size; ++i) {
         count.partitions.push_back(reader.u16());
       }
+      const bool has_database = reader.remaining() != 0;
+      const DatabaseId database = count.database = has_database ? reader.u8() : 0;
       *message = std::move(count);
-      return reader.complete();
+      return reader.complete() && has_database == (database != 0) && database < kDatabases;
     }
     case ControlKind::kCountKeysReply: {
       CountKeysReply reply;

@@ -28,13 +28,14 @@ inline constexpr uint64_t kWaits = 256;         // takes Await and Wake
 inline constexpr uint64_t kScripts = 512;       // takes KeepScript and AskScripts
 inline constexpr uint64_t kFunctions = 1024;    // takes LibrariesDigest and its relatives
 inline constexpr uint64_t kChanges = 2048;      // takes LookedWrite::follows
+inline constexpr uint64_t kNews = 8192;  // takes NewsMessage, and knows databases and Regrouping
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
     capability::kPubsub | capability::kBackups | capability::kLarge | capability::kLooks |
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
-    capability::kChanges;
+    capability::kChanges | capability::kNews;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {
@@ -48,6 +49,7 @@ struct LinkHello {
 struct CountKeys {
   uint64_t id = 0;
   std::vector<uint16_t> partitions;
+  DatabaseId database = 0;
   friend bool operator==(const CountKeys&, const CountKeys&) = default;
 };
 struct CountKeysReply {

@@ -297,7 +297,7 @@ void ShardDriver::copies_changed() {
 bool ShardDriver::resolve(std::string_view resolver, const KeyRef& key,
                           std::span<const std::string_view> values, std::string* resolved) {
   const plugins::Resolver* found = resolvers_.find(resolver);
-  return found != nullptr && found->resolve(key.key, values, resolved).ok();
+  return found != nullptr && found->resolve(key_name(key.key), values, resolved).ok();
 }
 
 uint64_t ShardDriver::random() {
@@ -404,8 +404,9 @@ void ShardDriver::list_page(StoreToken token, bool ok, std::span<const RangeEntr
       more = false;
       break;
     }
-    if (decode_record(entry.key, entry.record, &state) && state.has_live_sibling(now_ms)) {
-      listing.keys.emplace_back(entry.key.key);
+    if (database_of(entry.key.key) == shard_.cluster().database_numbered(0) &&
+        decode_record(entry.key, entry.record, &state) && state.has_live_sibling(now_ms)) {
+      listing.keys.emplace_back(key_name(entry.key.key));
     }
   }
   if (!more && ok && listing.keys.size() < listing.limit && go_to_next_layer(listing)) {
@@ -438,11 +439,12 @@ std::vector<ActorId> ShardDriver::own_actors(const std::vector<ActorId>& actors)
   return own;
 }
 
-uint64_t ShardDriver::count_live_keys(const std::vector<uint16_t>& partitions) {
+uint64_t ShardDriver::count_live_keys(DatabaseId database,
+                                      const std::vector<uint16_t>& partitions) {
   uint64_t keys = 0;
   for (const uint16_t partition : partitions) {
     if (partition < shard_.copies().size()) {
-      keys += shard_.copies().at(partition).count.live(outlet_.now().cluster_ms);
+      keys += shard_.copies().at(partition).count.of(database).live(outlet_.now().cluster_ms);
     }
   }
   return keys;

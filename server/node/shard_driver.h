@@ -78,7 +78,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// must not step the shard.
   void after_writes(std::function<void()> done);
   /// Live keys in this node's copies of those of `partitions` that are this shard's.
-  uint64_t count_live_keys(const std::vector<uint16_t>& partitions);
+  uint64_t count_live_keys(DatabaseId database, const std::vector<uint16_t>& partitions);
   /// Those of `actors` that are this shard's copies now.
   std::vector<ActorId> own_actors(const std::vector<ActorId>& actors);
 

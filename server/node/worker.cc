@@ -66,15 +66,20 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
       config_(setup.config),
       view_(std::make_shared<ClusterView>()),
       engine_capabilities_(engine.capabilities()),
-      wakeup_(loop_, [this] { take_mail(); }),
+      wakeup_(loop_,
+              [this] {
+                take_changed_keys();
+                take_mail();
+              }),
       mailbox_([this] { wakeup_.wake(); }),
+      changed_keys_([this] { wakeup_.wake(); }),
       outboxes_(setup.worker_count),
       store_(make_store(engine, *setup.config, setup.held_writes, [this] { wakeup_.wake(); })),
       settings_(session_settings()),
       hub_(settings_, shared.sessions, random_number()),
       service_(*this),
       clients_(
-          loop_, hub_, [this] { refresh_now(); },
+          loop_, hub_, [this] { before_commands(); },
           [this](std::string_view reason) {
             shared_.client_count.fetch_sub(1, std::memory_order_relaxed);
             setup_.log_client_closed(reason);
@@ -101,6 +106,7 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
                     driver_->shard().start_reaping(refresh_now());
                   }),
       pause_end_(loop_, [this] { hub_.end_pause(); }),
+      news_time_(loop_, [this] { on_news_time(); }),
       large_work_time_(loop_, [this] { tell_large_work(); }),
       turn_end_(loop_, [this] { end_turn(); }) {
   refresh_now();
@@ -161,6 +167,10 @@ SessionSettings Worker::session_settings() const {
   settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
   settings.client_bytes_max = client_bytes_max(*config_);
   settings.notify_events = config_->notify_events;
+  settings.tracked_keys_max = config_->tracking_table_max_keys;
+  settings.workers = setup_.worker_count;
+  settings.read_quorum = static_cast<uint8_t>(config_->read_quorum);
+  settings.write_quorum = static_cast<uint8_t>(config_->write_quorum);
   settings.slow_log_us = config_->slowlog_log_slower_than_us;
   settings.slow_log_length_max = config_->slowlog_max_len;
   settings.request_timeout_ms = config_->request_timeout_ms;
@@ -220,7 +230,9 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view, CopyState fres
   }
   driver_->set_cluster(view_->document, fresh_copies);
   driver_->shard().set_knows_time(view_->ready);
+  hub_.refresh();
   hub_.renew_waits();
+  refresh_news();
   note_filling_copies();
   tell_progress();
   await_cycles();
@@ -255,6 +267,7 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
   store_->flush();
   note_filling_copies();
   is_inventory_taken_ = true;
+  refresh_news();
   tell_progress();
   return inventory;
 }
@@ -316,48 +329,6 @@ void Worker::storage_changed(StorageTrouble trouble, std::string_view text) {
 void Worker::engine_damaged(std::string_view text) {
   workers_.front()->post_errand(
       [&control = control_, words = std::string(text)] { control.engine_damaged(words); });
-}
-
-WorkerFigures Worker::figures() {
-  WorkerFigures figures;
-  hub_.sample_rates();
-  figures.sessions = hub_.stats();
-  for (size_t kind = 0; kind < figures.listened.size(); ++kind) {
-    figures.listened[kind] = hub_.channels().name_hashes(static_cast<ListenKind>(kind));
-  }
-  figures.clients = clients_.count();
-  figures.waiting_clients = hub_.waiting_clients();
-  figures.failed_writes = store_->failed_writes();
-  if (engine_capabilities_.thread_bound || setup_.index == 0) {
-    figures.engine = engine_.stats();
-  }
-  if (!driver_) {
-    return figures;
-  }
-  Shard& shard = driver_->shard();
-  figures.shard = shard.metrics();
-  figures.background = shard.background();
-  figures.hint_counts = shard.hints().counts();
-  figures.hints_pending = shard.hints().pending_count();
-  figures.operations_in_flight = shard.operations_in_flight();
-  figures.dropped_messages = driver_->dropped_messages();
-  Copies& copies = shard.copies();
-  figures.filling_copies = copies.count(CopyState::kFilling);
-  figures.whole_copies = copies.count(CopyState::kWhole);
-  for (uint32_t partition = 0; partition < copies.size(); ++partition) {
-    Copy& copy = copies.at(static_cast<uint16_t>(partition));
-    if (copy.state != CopyState::kNone) {
-      figures.keys += copy.count.live(now_.cluster_ms);
-      figures.tree_bytes += copy.tree.bytes();
-      figures.expiring_keys += copy.count.expiring(now_.cluster_ms);
-      for (size_t i = 0; i < figures.by_siblings.size(); ++i) {
-        figures.by_siblings[i] += copy.count.by_siblings()[i];
-        figures.by_clock[i] += copy.count.by_clock()[i];
-      }
-      figures.actor = figures.actor != 0 ? figures.actor : copy.actor;
-    }
-  }
-  return figures;
 }
 
 void Worker::set_skills(NodeId peer, PeerSkills skills) {
@@ -526,6 +497,9 @@ void Worker::end_turn() {
     again = false;
     if (driver_) {
       again = driver_->deliver_storage();
+    }
+    if (wants_copy_news_) {
+      take_copy_news();
     }
     hub_.resume();
     if (driver_) {

@@ -112,6 +112,13 @@ class Worker final : public ShardOutlet {
   /// After that, on any thread: what the next start need not count (Shard::saved_copy()).
   std::optional<SavedCopy> saved_copy(uint16_t partition);
 
+  /// Its part of the answer to a poll.
+  Tally answer(const Question& question);
+  /// After SharedCounters::wanted_changes has changed.
+  void refresh_news();
+  /// To the other workers' caches, before the replies to these writes leave.
+  void post_changed_keys(const Changes& changes);
+
   WorkerFigures figures();
   /// This worker's part of RING HINTS and RING TRANSFERS.
   RingFigures ring_figures();
@@ -166,6 +173,10 @@ class Worker final : public ShardOutlet {
   void tell_large_work();
   void watch_idle_clients();
   void await_cycles();
+  void take_copy_news();
+  void on_news_time();
+  void take_changed_keys();
+  void before_commands();
   SessionSettings session_settings() const;
   ShardConfig shard_config() const;
 
@@ -202,6 +213,7 @@ class Worker final : public ShardOutlet {
   Loop loop_;
   Wakeup wakeup_;
   Mailbox<WorkerMessage> mailbox_;
+  Mailbox<std::shared_ptr<const Changes>> changed_keys_;  // by the other workers' clients
   std::vector<WorkerMessage> arrived_;
   std::vector<std::vector<WorkerMessage>> outboxes_;  // by worker
 
@@ -215,6 +227,8 @@ class Worker final : public ShardOutlet {
   Timer idle_check_;
   Timer cycle_time_;
   Timer pause_end_;
+  Timer news_time_;  // while keys are watched for their end, or being moved
+  bool wants_copy_news_ = false;
   Timer large_work_time_;           // while there is any
   uint64_t cycle_interval_ms_ = 0;  // that the timer goes by
   std::optional<Timer> finish_check_;

@@ -23,9 +23,9 @@ void WorkerService::await(ClientToken token, const Await& wait) {
   worker_.await(token, wait);
 }
 
-void WorkerService::count_keys(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.count_keys(asker);
+void WorkerService::count_keys(ClientToken token, DatabaseId database) {
+  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, database] {
+    node.count_keys(asker, database);
   });
 }
 
@@ -38,9 +38,15 @@ void WorkerService::name_actors(ClientToken token, std::vector<ActorId> actors) 
            wanted = std::move(actors)] { node.name_actors(asker, wanted); });
 }
 
-void WorkerService::flush_all(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.flush_all(asker);
+void WorkerService::flush(ClientToken token, DatabaseSet databases) {
+  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, databases] {
+    node.flush(asker, databases);
+  });
+}
+
+void WorkerService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
+  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, one, other] {
+    node.swap_databases(asker, one, other);
   });
 }
 
@@ -137,8 +143,20 @@ void WorkerService::tell_libraries(ClientToken token, std::shared_ptr<const Libr
            told = std::move(news)] { node.tell_libraries(asker, *told); });
 }
 
-void WorkerService::spread(const Publication& publication) {
-  at_node([&node = worker_.control(), publication] { node.spread(publication); });
+void WorkerService::poll(ClientToken token, Question question) {
+  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
+           asked = std::move(question)]() mutable { node.poll(asker, std::move(asked)); });
+}
+
+void WorkerService::tell_changes(Changes changes) {
+  worker_.post_changed_keys(changes);
+  at_node([&node = worker_.control(), told = std::move(changes)]() mutable {
+    node.tell_changes(std::move(told));
+  });
+}
+
+bool WorkerService::has_older_members() {
+  return worker_.shared().has_older_members.load(std::memory_order_relaxed);
 }
 
 void WorkerService::shut_down() {

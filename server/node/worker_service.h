@@ -14,10 +14,11 @@ class WorkerService final : public NodeService {
   void submit(ClientToken token, const Operation& operation) override;
   void submit_scan(ClientToken token, const ScanRequest& request) override;
   void await(ClientToken token, const Await& wait) override;
-  void count_keys(ClientToken token) override;
+  void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void name_actors(ClientToken token, std::vector<ActorId> actors) override;
-  void flush_all(ClientToken token) override;
+  void flush(ClientToken token, DatabaseSet databases) override;
+  void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
   void drain(ClientToken token) override;
   void clear_gossip(ClientToken token) override;
@@ -36,7 +37,9 @@ class WorkerService final : public NodeService {
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override;
-  void spread(const Publication& publication) override;
+  void poll(ClientToken token, Question question) override;
+  void announce(Question question) override { poll(0, std::move(question)); }
+  void tell_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script> script) override;
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) override;
   void shut_down() override;
@@ -49,6 +52,7 @@ class WorkerService final : public NodeService {
   uint64_t mono_us() override;
   void end_pause_after(uint64_t ms) override;
   bool ready() override;
+  bool has_older_members() override;
   void prefetch(std::span<const KeyRef> keys) override;
 
  private:

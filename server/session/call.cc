@@ -1,21 +1,11 @@
 #include "server/session/call.h"
 
-#include "protocol/record/key.h"
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 #include "server/session/invariant.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {
-
-namespace {
-
-constexpr bool writes(OpKind kind) {
-  return kind == OpKind::kSet || kind == OpKind::kPut || kind == OpKind::kRemove ||
-         kind == OpKind::kModify;
-}
-
-}  // namespace
 
 Call::~Call() {
   if (open_) {
@@ -28,7 +18,7 @@ KeyRef Call::key(size_t index) {
   if (first_key_ != nullptr && index == known) {
     return *first_key_;
   }
-  return make_key(args_[index], hub().partitions());
+  return session_.key(args_[index]);
 }
 
 ReplyWriter& Call::reply() {
@@ -57,26 +47,18 @@ bool Call::failed(const Outcome& outcome) {
     return false;
   }
   const ReplySlot& own = slot();
-  const bool is_write = own.spec->has(CommandFlag::kWrite);
+  const bool writes = own.spec->has(CommandFlag::kWrite);
   const uint32_t timeout_ms =
       own.timeout_ms != 0 ? own.timeout_ms : hub().settings().request_timeout_ms;
-  error(outcome_error(outcome, is_write, timeout_ms));
+  error(outcome_error(outcome, writes, timeout_ms));
   return true;
 }
 
 void Call::note_lookup(const Outcome& outcome) {
-  const CommandSpec& command = spec();
-  const bool returns_old = command.id == CommandId::kGetdel || command.id == CommandId::kGetex ||
-                           command.id == CommandId::kGetset;
-  const bool reads = command.has(CommandFlag::kReadonly) && command.id != CommandId::kDexplain;
-  if (outcome.code != OutcomeCode::kOk || !(reads || returns_old)) {
-    return;
+  if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec())) {
+    SessionStats& stats = hub().stats();
+    ++(is_hit(outcome, now_ms()) ? stats.keyspace_hits : stats.keyspace_misses);
   }
-  // An answer about a key that is not there is told as a value, too.
-  const bool is_found =
-      (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms()) != nullptr;
-  SessionStats& stats = hub().stats();
-  ++(is_found ? stats.keyspace_hits : stats.keyspace_misses);
 }
 
 Operation Call::operation(OpKind kind, size_t key_index) {
@@ -101,7 +83,9 @@ bool Call::record(const Operation& operation, TransactionProgram::Link link) {
       operation.has_flag(op_flag::kWantState)) {
     return false;
   }
-  session_.transaction().record(operation, link);
+  Operation step = operation;
+  step.flags |= hub().flags_for_events();
+  session_.transaction().record(step, link);
   return true;
 }
 
@@ -150,8 +134,8 @@ void Call::submit(const Operation& operation, OutcomeRenderer render) {
     return;
   }
   session_.conflicts_.add(access, bucket);
-  if (writes(operation.kind)) {
-    session_.note_write(operation.key.key, parts(0));
+  if (is_write(operation.kind)) {
+    session_.note_write(operation.key, parts(0));
   }
   ReplySlot& own = slot();
   own.render = render;
@@ -160,8 +144,7 @@ void Call::submit(const Operation& operation, OutcomeRenderer render) {
   own.bucket = bucket;
   own.timeout_ms = operation.quorum.timeout_ms;
   session_.note_asked();
-  hub().note_change(token(0), spec(), operation);
-  service().submit(token(0), operation);
+  hub().submit(token(0), spec(), operation);
 }
 
 void Call::start(std::unique_ptr<Task> task) {
@@ -209,12 +192,11 @@ void Call::ask(const Operation& operation, uint32_t part) {
     return;
   }
   session_.conflicts_.add(hub().access_of(operation), KeyConflicts::bucket_of(operation.key.hash));
-  if (writes(operation.kind)) {
-    session_.note_write(operation.key.key, parts(part));
+  if (is_write(operation.kind)) {
+    session_.note_write(operation.key, parts(part));
   }
   session_.note_asked();
-  hub().note_change(token(part), spec(), operation);
-  service().submit(token(part), operation);
+  hub().submit(token(part), spec(), operation);
 }
 
 void Call::ask_at_once(const Operation& operation, uint32_t part) {

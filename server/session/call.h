@@ -41,6 +41,8 @@ class Call {
   std::span<const std::string_view> args() const { return args_; }
   std::string_view arg(size_t index) const { return args_[index]; }
   size_t arg_count() const { return args_.size(); }
+  /// Of the session's database.
+  DatabaseId database_id() { return hub().layout().id_of(session_.database()); }
   /// The key at that argument.
   KeyRef key(size_t index);
 

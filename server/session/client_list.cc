@@ -27,6 +27,11 @@ std::string flags_of(const Session& session) {
   flags += session.listened().empty() ? "" : "P";
   flags += session.transaction().queueing() ? "x" : "";
   flags += session.is_waiting() ? "b" : "";
+  if (const Tracker* tracker = session.tracker(); tracker != nullptr) {
+    flags += "t";
+    flags += tracker->was_told_so ? "R" : "";
+    flags += tracker->options.broadcasts ? "B" : "";
+  }
   flags += session.evictable() ? "" : "e";
   return flags.empty() ? "N" : flags;
 }
@@ -49,7 +54,7 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "age", seconds_since(info.created_ms, now_ms));
   field(line, "idle", seconds_since(info.last_active_ms, now_ms));
   field(line, "flags", flags_of(session));
-  field(line, "db", 0);
+  field(line, "db", session.database());
   const ListenedNames& listened = session.listened();
   field(line, "sub", listened.of(ListenKind::kChannel).size());
   field(line, "psub", listened.of(ListenKind::kPattern).size());
@@ -68,7 +73,8 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "events", session.wants_read() ? "r" : "w");
   field(line, "cmd", info.last_command != nullptr ? info.last_command->name : "NULL");
   field(line, "user", info.user);
-  field(line, "redir", "-1");
+  field(line, "redir",
+        session.tracker() != nullptr ? std::to_string(session.tracker()->options.redirect) : "-1");
   field(line, "resp", session.resp_version() == RespVersion::kResp3 ? 3 : 2);
   return line;
 }

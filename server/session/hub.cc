@@ -4,7 +4,6 @@
 #include <functional>
 #include <utility>
 
-#include "protocol/resp/glob.h"
 #include "server/lua/library_store.h"
 #include "server/session/invariant.h"
 
@@ -69,6 +68,7 @@ void SessionHub::close(SessionId id) {
   require(session->depth_ == 0, "a session is closed only between its steps");
   --open_count_;
   session->stop_listening();
+  tracking_.note_closed(*session);
   session->closed_ = true;
   count_memory(*session);
   session->closing_ = true;
@@ -128,47 +128,12 @@ Session* SessionHub::awaiting(const TokenParts& token) {
 }
 
 template <typename Tell>
-void SessionHub::answer(ClientToken token, Tell tell) {
+void SessionHub::tell_session(ClientToken token, Tell tell) {
   const TokenParts parts = TokenParts::unpack(token);
   if (Session* session = awaiting(parts)) {
     tell(*session, parts);
     release_if_over(*session);
   }
-}
-
-size_t SessionHub::publish(const Publication& publication) {
-  size_t told = 0;
-  const auto tell = [&](const std::vector<SessionId>& listeners, std::string_view kind,
-                        const std::string* pattern) {
-    for (const SessionId id : listeners) {
-      Session* const session = find(id);
-      require(session != nullptr, "who is gone listens no more");
-      session->push([&](ReplyWriter& writer) {
-        writer.push(pattern != nullptr ? 4 : 3);
-        writer.bulk(kind);
-        if (pattern != nullptr) {
-          writer.bulk(*pattern);
-        }
-        writer.bulk(publication.channel);
-        writer.bulk(publication.message);
-      });
-    }
-    told += listeners.size();
-  };
-  const ListenKind kind =
-      publication.to_shard_channel ? ListenKind::kShardChannel : ListenKind::kChannel;
-  if (const auto* listeners = channels_.listeners(kind, publication.channel)) {
-    tell(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
-  }
-  if (!publication.to_shard_channel) {
-    channels_.for_each(ListenKind::kPattern,
-                       [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
-                         if (glob_match(pattern, publication.channel)) {
-                           tell(listeners, "pmessage", &pattern);
-                         }
-                       });
-  }
-  return told;
 }
 
 void SessionHub::note_slow(SlowCommand command) {
@@ -215,53 +180,57 @@ void SessionHub::show(std::string_view line) {
   }
 }
 
-/// To the listeners of this node, at whichever worker they are.
-void SessionHub::publish_here(std::vector<Publication> publications) {
-  for (Publication& publication : publications) {
-    service_->run_at_hubs([told = std::move(publication)](SessionHub& hub) { hub.publish(told); });
-  }
-}
-
-void SessionHub::publish_action(const CommandSpec& spec, const Operation& step,
-                                const Outcome& outcome) {
-  if (settings_.notify_events != 0) {
-    publish_here(Notifications::of_step(settings_.notify_events, spec, step, outcome, now_ms_));
-  }
-}
+static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
 
 void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
-  if (notifications_.any()) {
-    publish_here(notifications_.answered(token, outcome));
+  if (token >= kFirstRouterToken) [[unlikely]] {
+    return router_.carrier().answered(token, std::move(outcome));
   }
-  answer(token, [&](Session& session, const TokenParts& parts) {
+  router_.note_answer(token);
+  finish(token, outcome);
+}
+
+void SessionHub::finish(ClientToken token, Outcome& outcome) {
+  if (const uint32_t wanted = wanted_changes(); wanted != 0 || notifications_.any_under_way())
+      [[unlikely]] {
+    notifications_.answered(wanted, token, outcome);
+  }
+  tell_session(token, [&](Session& session, const TokenParts& parts) {
     session.operation_done(parts, outcome);
   });
 }
 
 void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
-  answer(token, [&](Session& session, const TokenParts& parts) { session.scan_done(parts, page); });
+  if (token >= kFirstRouterToken) {
+    return router_.carrier().scanned(token, std::move(page));
+  }
+  tell_session(token,
+               [&](Session& session, const TokenParts& parts) { session.scan_done(parts, page); });
 }
 
 void SessionHub::number_done(ClientToken token, uint64_t number) {
-  answer(token,
-         [&](Session& session, const TokenParts& parts) { session.number_done(parts, number); });
+  tell_session(token, [&](Session& session, const TokenParts& parts) {
+    session.number_done(parts, number);
+  });
 }
 
 void SessionHub::keys_done(ClientToken token, std::vector<std::string>&& keys) {
-  answer(token, [&](Session& session, const TokenParts& parts) { session.keys_done(parts, keys); });
+  tell_session(token,
+               [&](Session& session, const TokenParts& parts) { session.keys_done(parts, keys); });
 }
 
 void SessionHub::text_done(ClientToken token, std::string&& text) {
-  answer(token, [&](Session& session, const TokenParts& parts) { session.text_done(parts, text); });
+  tell_session(token,
+               [&](Session& session, const TokenParts& parts) { session.text_done(parts, text); });
 }
 
 void SessionHub::status_done(ClientToken token, std::string&& error) {
-  answer(token,
-         [&](Session& session, const TokenParts& parts) { session.status_done(parts, error); });
+  tell_session(
+      token, [&](Session& session, const TokenParts& parts) { session.status_done(parts, error); });
 }
 
 void SessionHub::ring_figures_done(ClientToken token, RingFigures&& figures) {
-  answer(token, [&](Session& session, const TokenParts& parts) {
+  tell_session(token, [&](Session& session, const TokenParts& parts) {
     session.ring_figures_done(parts, figures);
   });
 }
@@ -349,6 +318,13 @@ void SessionHub::resume() {
     }
   }
   resuming_.clear();
+  if (router_.is_regrouping()) {
+    router_.go_on(service_->mono_ms());
+  }
+  if (!notifications_.gathered().empty()) {
+    tell_changes();
+  }
+  tracking_.end_turn();
 }
 
 void SessionHub::take_changed(std::vector<SessionId>* ids) {
@@ -384,14 +360,25 @@ void SessionHub::refresh() {
   if (cluster == cluster_) {
     return;
   }
-  cluster_ = std::move(cluster);
+  const auto before = std::exchange(cluster_, std::move(cluster));
   contexts_.reset();
   if (cluster_ != nullptr) {
     contexts_.emplace(cluster_->cluster_id, cluster_->tag_keys);
-    partitions_ = cluster_->partitions();
     has_keys_without_registers_ =
         std::ranges::any_of(cluster_->keyspaces, std::logical_not<>(), &Keyspace::has_registers);
+    if (before != nullptr && (before->flush_stamp != cluster_->flush_stamp ||
+                              before->databases != cluster_->databases)) {
+      tracking_.invalidate_all();
+    }
+    router_.set_cluster(cluster_);
   }
+}
+
+const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
+  if (cluster_ == nullptr || cluster_->keyspaces.empty()) {
+    return nullptr;
+  }
+  return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
 }
 
 Access SessionHub::access_of(const Operation& operation) const {
@@ -399,7 +386,7 @@ Access SessionHub::access_of(const Operation& operation) const {
     return Access::kModify;
   }
   if (operation.kind == OpKind::kSet && has_keys_without_registers_) {
-    const Keyspace* keyspace = find_keyspace(cluster_->keyspaces, operation.key.key);
+    const Keyspace* keyspace = keyspace_of(operation.key);
     return keyspace == nullptr || keyspace->has_registers ? Access::kPlain : Access::kAlone;
   }
   return Access::kPlain;

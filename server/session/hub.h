@@ -14,15 +14,18 @@
 #include "protocol/context/context_codec.h"
 #include "server/access/access_log.h"
 #include "server/access/users.h"
+#include "server/routing/key_router.h"
 #include "server/session/channels.h"
 #include "server/session/node_service.h"
 #include "server/session/notifications.h"
+#include "server/session/script_claims.h"
 #include "server/session/session.h"
 #include "server/session/settings.h"
 #include "server/session/shared_counters.h"
 #include "server/session/slow_log.h"
 #include "server/session/stats.h"
 #include "server/session/token.h"
+#include "server/session/tracking.h"
 #include "server/session/worker_scripts.h"
 
 namespace kindred {
@@ -31,7 +34,7 @@ namespace kindred {
 /// loop turn, after reads and answers, the driver calls resume() and then looks at take_changed():
 /// sends output(), closes what wants_close(), starts and stops reading by wants_read().
 /// One thread, the worker's.
-class SessionHub final : public ServiceClient {
+class SessionHub final : public ServiceClient, private RoutePorts {
  public:
   /// `settings` and `counters` outlive the hub; the hubs of a node share `counters`.
   SessionHub(SessionSettings& settings, SharedCounters& counters, uint64_t prng_seed);
@@ -92,7 +95,7 @@ class SessionHub final : public ServiceClient {
   void count_memory(Session& session);
   /// Lets go of the largest clients where all clients' buffers are over their limit together.
   void evict_clients();
-  /// Goes on with sessions whose wait has ended.
+  /// Goes on with sessions whose wait has ended, and tells what has changed.
   void resume();
   /// Sessions with output, or whose wants_read() or wants_close() may have changed, since the last
   /// call. `ids` is replaced; its memory is used again.
@@ -122,6 +125,12 @@ class SessionHub final : public ServiceClient {
 
   /// Tells those of this worker's clients who listen; how many.
   size_t publish(const Publication& publication);
+  /// This worker's part of the answer; of kState what its sessions have to do with.
+  Tally answer(const Question& question);
+  /// Changes made anywhere: publishes the events, and has caches drop the keys.
+  void hear(const Changes& changes, bool with_keys);
+  /// What is told at the next resume().
+  Changes& gathered_changes() { return notifications_.gathered(); }
   /// Shows a command, taken by any worker, to this worker's clients that MONITOR.
   void show(std::string_view line);
 
@@ -140,7 +149,12 @@ class SessionHub final : public ServiceClient {
   /// As of the last refresh(); null before the node is in a cluster.
   const ClusterDocument* cluster() const { return cluster_.get(); }
   /// Which partition a key is of, by the document as this hub knows it.
-  const KeyPartitions& partitions() const { return partitions_; }
+  const KeyPartitions& partitions() const { return layout().partitions(); }
+  const KeyLayout& layout() const { return router_.layout(); }
+  KeyRouter& router() { return router_; }
+  Tracking& tracking() { return tracking_; }
+  /// What holds for a client's key; null where no keyspace does. Good until the next refresh().
+  const Keyspace* keyspace_of(const KeyRef& key) const;
   /// How the requests of an operation may overlap with others of its connection.
   Access access_of(const Operation& operation) const;
   bool ready() const { return ready_; }
@@ -173,14 +187,23 @@ class SessionHub final : public ServiceClient {
   void note_asked() { ++asked_; }
   /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
   void answer_next_turn(ClientToken token) { turns_.push_back(token); }
+  ScriptClaims& script_claims() { return script_claims_; }
+  /// Some twenty times a second while script_claims() are not idle.
+  void wake_yielding_scripts();
   WorkerScripts& scripts() { return *scripts_; }
-  /// Of an operation that is about to be submitted: what it changes may have to be published.
-  void note_change(ClientToken token, const CommandSpec& spec, const Operation& operation) {
-    if (settings_.notify_events != 0) {
-      notifications_.asked(settings_.notify_events, token, spec, operation, now_ms_);
+  /// Asks the node for an operation of a command. Its keys are KeyLayout::client_key()s.
+  void submit(ClientToken token, const CommandSpec& spec, const Operation& operation) {
+    if (wanted_changes() == 0 && router_.lets_pass(operation)) [[likely]] {
+      service_->submit(token, operation);
+    } else {
+      submit_noted(token, spec, operation);
     }
   }
-  /// The same of a step of a transaction, which was carried out.
+  /// What the steps of a transaction need among their flags for their events to be told.
+  uint16_t flags_for_events() const {
+    return (wanted_changes() & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : uint16_t{0};
+  }
+  /// Tells the events of such a step, which was carried out.
   void publish_action(const CommandSpec& spec, const Operation& step, const Outcome& outcome);
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
@@ -202,11 +225,25 @@ class SessionHub final : public ServiceClient {
   };
 
   template <typename Tell>
-  void answer(ClientToken token, Tell tell);
+  void tell_session(ClientToken token, Tell tell);
   Session* awaiting(const TokenParts& token);
   Session* find_running(SessionId id);
   void release_if_over(Session& session);
-  void publish_here(std::vector<Publication> publications);
+  uint32_t wanted_changes() const {
+    return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
+  }
+  void submit_noted(ClientToken token, const CommandSpec& spec, const Operation& operation);
+  bool is_met_by_reads(const Operation& write) const;
+  void finish(ClientToken token, Outcome& outcome);
+  void tell_changes();
+  void send(ClientToken token, const Operation& operation) override {
+    service_->submit(token, operation);
+  }
+  void send_scan(ClientToken token, const ScanRequest& request) override {
+    service_->submit_scan(token, request);
+  }
+  void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
+  uint8_t write_quorum() override { return settings_.write_quorum; }
   void end_waits();
   void evict_own_clients();
   void tell_waiters(const std::function<void(Waiter&, Call&)>& tell);
@@ -226,6 +263,7 @@ class SessionHub final : public ServiceClient {
   std::vector<SessionId> yielding_;
 
   std::unique_ptr<WorkerScripts> scripts_;  // sessions use it up to their end
+  ScriptClaims script_claims_;              // the same
   std::vector<ClientToken> turns_;          // those that wait for the next one
   std::vector<Place> places_;
   std::deque<uint32_t> free_places_;  // used again oldest first
@@ -240,13 +278,14 @@ class SessionHub final : public ServiceClient {
   std::vector<SessionId> paused_;
   Channels channels_;
   Notifications notifications_;
+  Tracking tracking_{*this, counters_};
   std::vector<SessionId> monitors_;
   std::vector<SessionId> changed_;
   std::vector<SessionId> to_resume_;
   std::vector<SessionId> resuming_;
 
   std::shared_ptr<const ClusterDocument> cluster_;
-  KeyPartitions partitions_;
+  KeyRouter router_{*this};
   bool has_keys_without_registers_ = false;
   uint64_t now_ms_ = 0;
   bool ready_ = false;

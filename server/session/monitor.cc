@@ -93,13 +93,13 @@ std::vector<std::string_view> shown_args(const CommandSpec& spec,
   return shown;
 }
 
-std::string monitor_line(uint64_t now_ms, std::string_view peer_address,
+std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view peer_address,
                          std::span<const std::string_view> args) {
   char time[40];
   std::snprintf(time, sizeof time, "%llu.%06llu", static_cast<unsigned long long>(now_ms / 1000),
                 static_cast<unsigned long long>(now_ms % 1000 * 1000));
   std::string line = time;
-  line.append(" [0 ").append(peer_address).append("]");
+  line.append(" [").append(std::to_string(database)).append(" ").append(peer_address).append("]");
   for (const std::string_view arg : args) {
     line += ' ';
     append_quoted(line, arg);

@@ -17,7 +17,8 @@ namespace kindred {
                                                        std::span<const std::string_view> args);
 
 /// A line of MONITOR: time, address, and the arguments in quotes, as Redis has it.
-[[nodiscard]] std::string monitor_line(uint64_t now_ms, std::string_view peer_address,
+[[nodiscard]] std::string monitor_line(uint64_t now_ms, uint8_t database,
+                                       std::string_view peer_address,
                                        std::span<const std::string_view> args);
 
 }  // namespace kindred

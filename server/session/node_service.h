@@ -15,6 +15,8 @@
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
 #include "server/access/users.h"
+#include "server/news/changes.h"
+#include "server/news/question.h"
 #include "server/session/keyspace_request.h"
 #include "server/session/ring_figures.h"
 #include "server/session/ring_request.h"
@@ -23,7 +25,6 @@ namespace kindred {
 
 class SessionHub;
 struct LibraryNews;
-struct Publication;
 struct Script;
 
 /// What a member looks like from this node now.
@@ -57,17 +58,19 @@ class NodeService {
   /// A client waits for a key, or does so still or no more (Shard::await()). Never answered:
   /// ServiceClient::wake() comes with the token, now and then, or never.
   virtual void await(ClientToken token, const Await& wait) = 0;
-  /// Live keys of the whole store (DBSIZE) into number_done(); where not all could be counted, the
-  /// error line without '-' into status_done().
-  virtual void count_keys(ClientToken token) = 0;
+  /// Live keys of a database in the whole store (DBSIZE) into number_done(); where not all could be
+  /// counted, the error line without '-' into status_done().
+  virtual void count_keys(ClientToken token, DatabaseId database) = 0;
   /// Live keys of one slot held by this node (CLUSTER COUNTKEYSINSLOT, GETKEYSINSLOT) into
   /// keys_done(); at most `limit`.
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
   /// The names of the nodes whose copies the actors are (DCONTEXT) into keys_done(), in the same
   /// order; empty where no node within reach knows it: actors end with each start of their node.
   virtual void name_actors(ClientToken token, std::vector<ActorId> actors) = 0;
-  /// FLUSHALL; status_done() tells: empty text: done, else the error line without '-'.
-  virtual void flush_all(ClientToken token) = 0;
+  /// FLUSHALL, FLUSHDB; status_done() tells: empty text: done, else the error line without '-'.
+  virtual void flush(ClientToken token, DatabaseSet databases) = 0;
+  /// SWAPDB, by their numbers; status_done() tells.
+  virtual void swap_databases(ClientToken token, uint8_t one, uint8_t other) = 0;
   /// The text of INFO for the sections asked ("all", "default", "everything", or names).
   virtual void info(ClientToken token, std::vector<std::string> sections) = 0;
   /// A ring change: number_done() brings the epoch that it became part of, or of now where it was
@@ -109,8 +112,14 @@ class NodeService {
   virtual void visit_hubs(ClientToken token, HubVisit visit) = 0;
   /// The same without an answer.
   virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
-  /// Tells a publication to the other nodes' clients, at most once.
-  virtual void spread(const Publication& publication) = 0;
+  /// Has SessionHub::answer() asked at all workers of all nodes; keys_done() brings the sum, for
+  /// unpack_tally().
+  virtual void poll(ClientToken token, Question question) = 0;
+  /// The same for a claim or its release, to which no answer comes.
+  virtual void announce(Question question) = 0;
+  /// What this worker's clients changed in a turn goes to SessionHub::hear() wherever it is wanted;
+  /// here without the keys.
+  virtual void tell_changes(Changes changes) = 0;
   /// Of a script that SCRIPT LOAD brought: the other nodes keep it too, and this one over restarts.
   virtual void keep_script(std::shared_ptr<const Script> script) = 0;
   /// Of libraries that were changed here: the other nodes hear of it, and this one keeps it over
@@ -135,6 +144,8 @@ class NodeService {
   virtual void end_pause_after(uint64_t ms) = 0;
   /// False while the node is joining or founding: commands on keys answer -LOADING.
   virtual bool ready() = 0;
+  /// Whether a member is known to be of a version without databases.
+  virtual bool has_older_members() = 0;
   /// Brings the keys' cache lines near before a batch of submits; may do nothing.
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
 };

@@ -1,48 +1,49 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
-#include <string_view>
 #include <unordered_map>
 #include <vector>
 
-#include "protocol/command/command_spec.h"
-#include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
-#include "server/session/channels.h"
+#include "server/news/changes.h"
+#include "server/session/key_events.h"
 
 namespace kindred {
 
-/// Keyspace notifications of one worker's sessions: remembers writes on their way, and makes the
-/// publications of those that came to something. One thread.
+/// Gathers what one worker's clients change: remembers operations on their way, and makes events
+/// and changed keys of those that came to something. `wanted`: see kWantChangedKeys. One thread.
 class Notifications {
  public:
-  /// A write is asked for under `token`; others are left alone.
-  void asked(uint32_t classes, ClientToken token, const CommandSpec& spec,
-             const Operation& operation, uint64_t now_ms);
-  /// It was answered. A write of unknown outcome is not told.
-  std::vector<Publication> answered(ClientToken token, const Outcome& outcome);
-  /// Of one command of a transaction that was carried out as a whole.
-  static std::vector<Publication> of_step(uint32_t classes, const CommandSpec& spec,
-                                          const Operation& step, const Outcome& outcome,
-                                          uint64_t now_ms);
-  bool any() const { return !under_way_.empty(); }
-
- private:
-  struct Change {
-    uint32_t classes = 0;
-    std::string key;
-    std::string_view event;  // of a literal; empty: nothing that is told
-    uint32_t event_class = 0;
-    bool sets_expiry = false;  // beside the event
+  struct Writer {
+    uint64_t client_id = 0;
+    bool is_met_by_reads = true;  // by its quorum: R + W > N
   };
 
-  static Change change_of(uint32_t classes, const CommandSpec& spec, const Operation& operation,
-                          uint64_t now_ms);
-  static std::vector<Publication> publications_of(const Change& change);
+  /// An operation is asked for under `token`.
+  void asked(uint32_t wanted, ClientToken token, const CommandSpec& spec,
+             const Operation& operation, Writer writer, uint64_t now_ms);
+  /// Also for those that were asked for while nothing was wanted.
+  void answered(uint32_t wanted, ClientToken token, const Outcome& outcome);
+  /// The events of one step of a transaction that was carried out as a whole.
+  void note_step(uint32_t wanted, const CommandSpec& spec, const Operation& step,
+                 const Outcome& outcome, uint64_t now_ms);
+  bool any_under_way() const { return !under_way_.empty() || !put_off_.empty(); }
+  /// Since it was last emptied.
+  Changes& gathered() { return gathered_; }
 
-  std::unordered_map<ClientToken, Change> under_way_;
+ private:
+  struct Asked {
+    KeyEvents events;
+    std::vector<std::string> written;
+    Writer writer;
+  };
+
+  void add_events(uint32_t wanted, ClientToken token, const KeyEvents& of, const Outcome& outcome);
+
+  std::unordered_map<ClientToken, Asked> under_way_;
+  std::unordered_map<ClientToken, KeyEvent> put_off_;  // KeyEvents::is_told_after_next()
+  Changes gathered_;
 };
 
 }  // namespace kindred

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/resp/glob.h"
+#include "replication/membership/key_edits.h"
 #include "replication/types/element_request.h"
 #include "replication/types/elements.h"
 #include "replication/types/read_answer.h"
@@ -215,9 +216,9 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
   client_.scan_done(token, std::move(page));
 }
 
-void OkService::count_keys(ClientToken token) {
+void OkService::count_keys(ClientToken token, DatabaseId database) {
   const auto living = std::count_if(records_.begin(), records_.end(), [&](const auto& entry) {
-    return entry.second.state.has_live_sibling(now_ms_);
+    return database_of(entry.first) == database && entry.second.state.has_live_sibling(now_ms_);
   });
   client_.number_done(token, static_cast<uint64_t>(living));
 }
@@ -232,9 +233,27 @@ void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
   client_.keys_done(token, std::move(keys));
 }
 
-void OkService::flush_all(ClientToken token) {
-  records_.clear();
+void OkService::flush(ClientToken token, DatabaseSet databases) {
+  std::erase_if(records_, [databases](const auto& entry) {
+    return has_database(databases, database_of(entry.first));
+  });
   client_.status_done(token, {});
+}
+
+void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
+  auto next = std::make_shared<ClusterDocument>(*cluster_);
+  std::string error = kindred::swap_databases(one, other, *cluster_, next.get());
+  cluster_ = std::move(next);
+  hub_.refresh();
+  client_.status_done(token, std::move(error));
+}
+
+void OkService::poll(ClientToken token, Question question) {
+  client_.keys_done(token, pack_tally(hub_.answer(question)));
+}
+
+void OkService::tell_changes(Changes changes) {
+  hub_.hear(changes, /*with_keys=*/false);
 }
 
 void OkService::info(ClientToken token, std::vector<std::string> sections) {

@@ -31,12 +31,13 @@ class OkService final : public NodeService {
   void submit(ClientToken token, const Operation& operation) override;
   void submit_scan(ClientToken token, const ScanRequest& request) override;
   void await(ClientToken, const Await&) override {}  // who waits asks again by itself
-  void count_keys(ClientToken token) override;
+  void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void name_actors(ClientToken token, std::vector<ActorId> actors) override {
     client_.keys_done(token, std::vector<std::string>(actors.size(), "ok"));
   }
-  void flush_all(ClientToken token) override;
+  void flush(ClientToken token, DatabaseSet databases) override;
+  void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
   void drain(ClientToken token) override { client_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
@@ -66,7 +67,9 @@ class OkService final : public NodeService {
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override { run(hub_); }
-  void spread(const Publication&) override {}
+  void poll(ClientToken token, Question question) override;
+  void announce(Question) override {}
+  void tell_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script>) override {}
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
     client_.status_done(token, "");
@@ -82,6 +85,7 @@ class OkService final : public NodeService {
   void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }
   uint64_t pause_ends_ms() const { return pause_ends_ms_; }
   bool ready() override { return ready_; }
+  bool has_older_members() override { return false; }
   void prefetch(std::span<const KeyRef>) override {}
 
  private:

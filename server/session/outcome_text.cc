@@ -95,6 +95,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kTooManyElements:
       return "ERR the key would have more than " + std::to_string(kElementsMax) +
              " elements, nothing was applied";
+    case OutcomeCode::kKeyMoves:
+      return "TRYAGAIN the key is being moved for a keyspace's TOGETHER, nothing was applied";
     case OutcomeCode::kMembersTooOld:
       return "ERR this command works once all members run this version, nothing was applied";
     case OutcomeCode::kConflict:

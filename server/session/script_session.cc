@@ -11,8 +11,9 @@ void Session::note_asked() {
 }
 
 /// The script's own memory holds the key no longer than its call.
-void Session::note_script_write(std::string_view key, const TokenParts& token) {
-  last_written_key_.assign(key);
+void Session::note_script_write(const KeyRef& key, const TokenParts& token) {
+  last_written_key_.assign(key.key);
+  last_written_database_ = key.database;
   newly_written_key_ = {};
   last_write_ = token;
   last_written_dot_ = Dot{};
@@ -25,6 +26,7 @@ ScriptSession::ScriptSession(SessionHub& hub) : session_(hub, SessionId{}, Clien
 
 void ScriptSession::begin(Session& caller, uint32_t sequence, uint64_t now_ms) {
   session_.caller_ = &caller;
+  session_.database_ = caller.database_;
   session_.caller_sequence_ = sequence;
   session_.script_began_ms_ = now_ms;
   if (session_.user_ != caller.user_) {
@@ -40,6 +42,13 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
   session_.set_resp_version(version);
   session_.transaction_.run_at_once(keys);
   const uint32_t sequence = session_.push_slot(&spec);
+  SessionHub& hub = session_.hub_;
+  if (Tracker* tracker = session_.caller_->tracker(); tracker != nullptr) {
+    hub.tracking().note_script_command(*tracker, spec, args);
+  }
+  if (hub.is_monitored()) {
+    session_.show_to_monitors(spec, args);
+  }
   is_starting_ = true;
   {
     Call call(session_, sequence, args, nullptr);
@@ -50,7 +59,7 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
     session_.slots_.pop();
     return Status::kCannot;
   }
-  session_.hub_.count_call(spec.id);
+  hub.count_call(spec.id);
   return take_reply() ? Status::kReplied : Status::kWaits;
 }
 

@@ -29,6 +29,9 @@ class ScriptSession {
   /// `keys` carries out what it asks; null: the node does.
   Status run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
              StepRunner* keys);
+  /// In the database that the script has chosen.
+  KeyRef key(std::string_view name) const { return session_.key(name); }
+  uint8_t database() const { return session_.database(); }
   /// Good until the next run().
   std::string_view reply() const { return session_.writer_.view(); }
 

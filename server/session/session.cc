@@ -6,12 +6,10 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
-#include "protocol/record/key.h"
 #include "protocol/resp/ascii.h"
 #include "server/session/call.h"
 #include "server/session/hub.h"
 #include "server/session/invariant.h"
-#include "server/session/monitor.h"
 
 namespace kindred {
 
@@ -114,12 +112,27 @@ void Session::reset() {
   transaction_.clear();
   watches_.clear();
   stop_listening();
+  hub_.tracking().stop(*this);
+  select(0);
   set_resp_version(RespVersion::kResp2);
   info_.name.clear();
   reply_mode_ = ReplyMode::kOn;
   skip_reply_ = false;
   forget_last_write();
   set_user(hub_.users().find(kDefaultUser), !hub_.users().login_needed());
+}
+
+void Session::select(uint8_t database) {
+  database_ = database;
+  for (size_t i = batch_next_; i < batch_.size(); ++i) {
+    if (batch_[i].has_key) {
+      batch_[i].key = key(batch_[i].key.key);
+    }
+  }
+}
+
+KeyRef Session::key(std::string_view name) const {
+  return hub_.layout().client_key(database_, name);
 }
 
 // --- parsing and executing ---
@@ -234,7 +247,7 @@ void Session::add_to_batch(std::span<const std::string_view> args) {
     const auto first = static_cast<size_t>(parsed.spec->keys.first);
     if (first != 0 && first < args.size()) {
       parsed.has_key = true;
-      parsed.key = make_key(args[first], hub_.partitions());
+      parsed.key = hub_.layout().client_key(database_, args[first]);
     }
   }
 }
@@ -299,7 +312,8 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   } else if (transaction_.queueing() && spec->has(CommandFlag::kNoMulti)) {
     reject(spec, error_text::kNotInMulti);
   } else if ((!may_do_everything_ && refuse_access(*spec, args)) ||
-             (is_limited_ && refuse_over_limit(*spec, args))) {
+             (is_limited_ && refuse_over_limit(*spec, args)) ||
+             (!hub_.scripts().busy().empty() && refuse_busy(*spec, args))) {
     return true;
   } else if (only_listens() && !fits_listening(spec->id)) {
     reject(spec, "ERR Can't execute '" + std::string(spec->name) +
@@ -372,6 +386,14 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   const bool was_monitored = hub_.is_monitored() && !spec.has(CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
   slots_.at(sequence).started_us = hub_.service().mono_us();
+  if (tracker_ != nullptr) [[unlikely]] {
+    hub_.tracking().note_command(*tracker_, spec, args);
+  }
+  // A script is shown before what it runs.
+  const bool is_shown_first = was_monitored && spec.group == "scripting";
+  if (is_shown_first) {
+    show_to_monitors(spec, args);
+  }
   bool stalled = false;
   {
     const SessionEntry entry(depth_);
@@ -387,8 +409,8 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   // EXEC is shown behind what it runs, as in Redis.
   const bool shown_later =
       spec.id == CommandId::kExec && (transaction_.running() || !slots_.at(sequence).ready);
-  if (was_monitored && !shown_later) {
-    hub_.show_to_monitors(monitor_line(hub_.now_ms(), info_.peer_address, shown_args(spec, args)));
+  if (was_monitored && !is_shown_first && !shown_later) {
+    show_to_monitors(spec, args);
   }
   info_.last_command = &spec;
   hub_.count_call(spec.id);
@@ -541,7 +563,8 @@ size_t Session::memory_bytes() const {
          writer_.buffer().capacity_bytes() + early_bytes_ + pushed_.capacity_bytes() +
          undelivered_bytes_ + slots_.capacity_bytes() + batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
-         listened().memory_bytes();
+         listened().memory_bytes() +
+         (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 
 void Session::changed() {

@@ -32,6 +32,7 @@ class SessionHub;
 class Users;
 struct RingFigures;
 struct SessionSettings;
+struct Tracker;
 
 /// What CLIENT tells of a connection.
 struct ClientInfo {
@@ -115,6 +116,11 @@ class Session {
   const ClientInfo& info() const { return info_; }
   RespVersion resp_version() const { return writer_.version(); }
   void set_resp_version(RespVersion version) { writer_.set_version(version); }
+  /// The number of its database.
+  uint8_t database() const { return database_; }
+  void select(uint8_t database);
+  /// KeyLayout::client_key() in that database.
+  KeyRef key(std::string_view name) const;
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
   const User& user() const { return *user_; }
@@ -160,16 +166,18 @@ class Session {
     keep_last_written_key();
     return last_written_key_;
   }
+  uint8_t last_written_database() const { return last_written_database_; }
   /// The dot of that write; zero before its answer, and where it changed nothing.
   const Dot& last_written_dot() const { return last_written_dot_; }
   /// A write is asked for under `token`. `key` must hold until the session's step ends: of a whole
   /// pipeline one copy is made.
-  void note_write(std::string_view key, const TokenParts& token) {
+  void note_write(const KeyRef& key, const TokenParts& token) {
     if (caller_ != nullptr) {
       caller_->note_script_write(key, token);
       return;
     }
-    newly_written_key_ = key;
+    newly_written_key_ = key.key;
+    last_written_database_ = key.database;
     last_write_ = token;
     last_written_dot_ = Dot{};
   }
@@ -192,6 +200,13 @@ class Session {
   void listen_no_more(ListenKind kind, std::string_view name);
   bool monitors() const { return monitors_; }
   void start_monitoring();
+  /// Null where it keeps no cache (CLIENT TRACKING). The hub's Tracking owns it.
+  Tracker* tracker() const { return tracker_; }
+  void set_tracker(Tracker* tracker) { tracker_ = tracker; }
+  /// The last of the commands under way that works on keys.
+  std::optional<uint32_t> last_reply_about_keys();
+  /// Whether that command may still answer with something that it has read by now.
+  bool owes_reply(uint32_t sequence) const { return slots_.in_use(sequence) && !is_waiting(); }
   /// Calls write(ReplyWriter&), which writes whole messages.
   template <typename Write>
   void push(Write write) {
@@ -241,7 +256,7 @@ class Session {
                               : TokenParts{id_, sequence & (kSlotsMax - 1), part};
   }
   void note_asked();
-  void note_script_write(std::string_view key, const TokenParts& token);
+  void note_script_write(const KeyRef& key, const TokenParts& token);
   bool run();
   bool arguments_are_held();
   bool is_held_up();
@@ -264,6 +279,7 @@ class Session {
   bool refuse(const CommandSpec* spec, std::span<const std::string_view> args);
   bool refuse_in_transaction(const CommandSpec& spec, std::span<const std::string_view> args);
   bool refuse_access(const CommandSpec& spec, std::span<const std::string_view> args);
+  bool refuse_busy(const CommandSpec& spec, std::span<const std::string_view> args);
   bool refuse_over_limit(const CommandSpec& spec, std::span<const std::string_view> args);
   void log_refusal(const Refusal& refusal, const CommandSpec& spec,
                    std::span<const std::string_view> args);
@@ -283,6 +299,7 @@ class Session {
   void flush_pushed();
   void end_waiter();
   void note_latency(const ReplySlot& slot, std::span<const std::string_view> args);
+  void show_to_monitors(const CommandSpec& spec, std::span<const std::string_view> args);
   void stop_listening();
   bool only_listens() const;
   void changed();
@@ -340,7 +357,10 @@ class Session {
 
   std::unique_ptr<ListenedNames> listened_;  // null: to nothing, ever
   ReplyBuffer pushed_;                       // out of turn, while a reply is written
+  Tracker* tracker_ = nullptr;
   bool monitors_ = false;
+  uint8_t database_ = 0;
+  uint8_t last_written_database_ = 0;
 
   std::string last_written_key_;
   std::string_view newly_written_key_;  // to be kept before the step ends

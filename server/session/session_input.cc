@@ -13,6 +13,7 @@ constexpr size_t kRequestsPerTurn = 1024;
 }  // namespace
 
 void Session::commit(size_t size) {
+  ++hub_.stats().reads;
   hub_.stats().bytes_received += size;
   if (!reads_ahead()) {
     parser_.commit(size);

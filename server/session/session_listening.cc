@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "server/session/hub.h"
+#include "server/session/monitor.h"
 #include "server/session/session.h"
 
 namespace kindred {
@@ -60,6 +61,23 @@ void Session::stop_listening() {
 
 bool Session::only_listens() const {
   return listened_ != nullptr && !listened_->empty() && resp_version() == RespVersion::kResp2;
+}
+
+std::optional<uint32_t> Session::last_reply_about_keys() {
+  for (uint32_t sequence = slots_.head() + slots_.size(); sequence-- != slots_.head();) {
+    const CommandSpec* spec = slots_.at(sequence).spec;
+    if (spec != nullptr &&
+        (is_on_keys(*spec) || has_effect(*spec) || spec->id == CommandId::kExec) &&
+        !spec->has(CommandFlag::kAdmin)) {
+      return sequence;
+    }
+  }
+  return std::nullopt;
+}
+
+void Session::show_to_monitors(const CommandSpec& spec, std::span<const std::string_view> args) {
+  const std::string_view from = is_of_script() ? std::string_view("lua") : info_.peer_address;
+  hub_.show_to_monitors(monitor_line(hub_.now_ms(), database_, from, shown_args(spec, args)));
 }
 
 }  // namespace kindred

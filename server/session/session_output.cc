@@ -77,6 +77,7 @@ void Session::flush_pushed() {
 
 void Session::consumed(size_t size) {
   require(size <= pending_output_bytes(), "no more is sent than there is");
+  ++hub_.stats().writes;
   hub_.stats().bytes_sent += size;
   sent_bytes_ += size;
   info_.last_active_ms = hub_.service().cluster_now_ms();

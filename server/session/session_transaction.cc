@@ -12,10 +12,12 @@
 namespace kindred {
 
 bool Session::record_transaction(std::vector<TransactionProgram::Action>* steps) {
+  const uint8_t database = database_;
   transaction_.record_to(steps);
   for (; !transaction_.at_end() && !transaction_.record_spoilt(); transaction_.advance()) {
     const CommandSpec& spec = transaction_.next_spec();
-    if (!is_on_keys(spec) || transaction_.next_refusal().denial != Denial::kNone) {
+    if ((!is_on_keys(spec) && spec.id != CommandId::kSelect) ||
+        transaction_.next_refusal().denial != Denial::kNone) {
       continue;
     }
     const uint32_t sequence = push_slot(&spec);
@@ -27,6 +29,9 @@ bool Session::record_transaction(std::vector<TransactionProgram::Action>* steps)
     slots_.unpush();
   }
   transaction_.record_to(nullptr);
+  if (database_ != database) {
+    select(database);
+  }
   return !transaction_.record_spoilt();
 }
 
@@ -44,7 +49,7 @@ bool Session::run_transaction() {
     return false;
   }
   const CommandSpec& spec = transaction_.next_spec();
-  if (closed_ && !has_effect(spec)) {
+  if (closed_ && !has_effect(spec) && spec.id != CommandId::kSelect) {
     transaction_.advance();
     return true;
   }
@@ -76,7 +81,7 @@ bool Session::run_transaction() {
 void Session::end_transaction() {
   if (hub_.is_monitored()) {
     constexpr std::string_view kShown[] = {"exec"};
-    hub_.show_to_monitors(monitor_line(hub_.now_ms(), info_.peer_address, kShown));
+    hub_.show_to_monitors(monitor_line(hub_.now_ms(), database_, info_.peer_address, kShown));
   }
   transaction_.clear();
   flush_pushed();

@@ -36,7 +36,11 @@ struct SessionSettings {
   /// then as many as would fill the backlog with replies as they were of late, up to the other.
   uint32_t long_replies_first = 8;
   uint32_t long_replies_max = 128;
-  uint32_t notify_events = 0;    // event_class bits: which changes of keys are published
+  uint32_t notify_events = 0;             // event_class bits: which changes of keys are published
+  uint64_t tracked_keys_max = 1'000'000;  // of the node; 0: no limit
+  uint8_t workers = 1;                    // that share it
+  uint8_t read_quorum = 2;                // as configured
+  uint8_t write_quorum = 2;
   int64_t slow_log_us = 10'000;  // from when a command is slow; negative: none is
   size_t slow_log_length_max = 128;
   uint32_t request_timeout_ms = 1000;  // as configured, for the texts of errors

@@ -55,6 +55,8 @@ void SessionStats::add(const SessionStats& other) {
   commands_processed += other.commands_processed;
   connections_received += other.connections_received;
   evicted_clients += other.evicted_clients;
+  reads += other.reads;
+  writes += other.writes;
   bytes_received += other.bytes_received;
   bytes_sent += other.bytes_sent;
   error_replies += other.error_replies;

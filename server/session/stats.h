@@ -101,6 +101,8 @@ struct SessionStats {
   uint64_t evicted_clients = 0;  // let go for maxmemory-clients
   uint64_t bytes_received = 0;
   uint64_t bytes_sent = 0;
+  uint64_t reads = 0;  // of sockets
+  uint64_t writes = 0;
   uint64_t error_replies = 0;
   uint64_t protocol_errors = 0;
   uint64_t rejected_contexts = 0;

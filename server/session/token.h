@@ -47,7 +47,8 @@ struct TokenParts {
 };
 
 /// Sessions of a worker, replies in flight of a session and parts in flight of a command at most.
-inline constexpr uint32_t kSessionsMax = 1U << TokenParts::kIndexBits;
+inline constexpr uint32_t kSessionsMax =
+    (1U << TokenParts::kIndexBits) - 1;  // the last index is the router's
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;
 

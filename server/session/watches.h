@@ -1,39 +1,41 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "replication/ports/operation.h"
+
 namespace kindred {
 
-/// The keys that a connection watches, each with what WATCH saw of it.
+/// A key, and what WATCH saw of it.
+struct WatchedKey {
+  uint8_t database = 0;
+  std::string name;
+  uint64_t witness = 0;
+
+  bool is(const KeyRef& key) const { return database == key.database && name == key.key; }
+};
+
+/// The keys that a connection watches.
 class Watches {
  public:
   bool empty() const { return watched_.empty(); }
-  size_t size() const { return watched_.size(); }
   /// A key that is watched already stays as it was seen first.
-  void add(std::string_view key, uint64_t witness) {
-    if (!holds(key)) {
-      watched_.emplace_back(key, witness);
+  void add(const KeyRef& key, uint64_t witness) {
+    if (std::ranges::none_of(watched_, [&key](const WatchedKey& one) { return one.is(key); })) {
+      watched_.push_back({key.database, std::string(key.key), witness});
     }
   }
-  bool holds(std::string_view key) const {
-    for (const auto& [name, witness] : watched_) {
-      if (name == key) {
-        return true;
-      }
-    }
-    return false;
-  }
-  const std::vector<std::pair<std::string, uint64_t>>& all() const { return watched_; }
+  const std::vector<WatchedKey>& all() const { return watched_; }
   void clear() { watched_.clear(); }
   /// Watches nothing any more. What the keys are stays where it is in memory.
-  std::vector<std::pair<std::string, uint64_t>> take() { return std::exchange(watched_, {}); }
+  std::vector<WatchedKey> take() { return std::exchange(watched_, {}); }
 
  private:
-  std::vector<std::pair<std::string, uint64_t>> watched_;
+  std::vector<WatchedKey> watched_;
 };
 
 }  // namespace kindred

@@ -19,6 +19,12 @@ class ReplyWriter;
 class ScriptSession;
 class SessionHub;
 
+/// What commands are told that such a script is in the way of.
+inline std::string busy_error(bool is_function) {
+  return std::string("BUSY Redis is busy running a script. You can only call ") +
+         (is_function ? "FUNCTION" : "SCRIPT") + " KILL or SHUTDOWN NOSAVE.";
+}
+
 /// A script under way, as others see it.
 class RunningScript {
  public:
@@ -69,6 +75,15 @@ class WorkerScripts {
   [[nodiscard]] bool is_writer(const std::string& id) const { return writers_.contains(id); }
   void note_writer(const std::string& id);
 
+  /// A partition whose script, at any worker of the node, runs beyond busy-reply-threshold.
+  struct Busy {
+    uint64_t client_id = 0;
+    uint8_t database = 0;
+    uint16_t partition = 0;
+    bool is_function = false;
+  };
+  std::vector<Busy>& busy() { return busy_; }
+
   void note_running(RunningScript* script) { running_.push_back(script); }
   void note_ended(RunningScript* script) { std::erase(running_, script); }
   const std::vector<RunningScript*>& running() const { return running_; }
@@ -87,6 +102,7 @@ class WorkerScripts {
   std::vector<Place*> free_places_;
   std::unordered_map<uint64_t, std::deque<Waiting>> lines_;  // the first one has its turn
   std::vector<RunningScript*> running_;
+  std::vector<Busy> busy_;
   std::unordered_set<std::string> writers_;  // by id
 };
 

@@ -20,7 +20,8 @@ struct FreeReader {
 /// Sends every whole command that the reader has by now. False where the bytes are no commands, or
 /// the connection broke.
 bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
-  for (;;) {
+  // Asked at the end of its bytes, the reader would count as being within a command.
+  while (reader.pos < reader.len) {
     void* object = nullptr;
     if (redisReaderGetReply(&reader, &object) != REDIS_OK) {
       progress.failed(std::string("the input is no command stream: ") + reader.errstr);
@@ -43,19 +44,23 @@ bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
       return false;
     }
   }
+  return true;
 }
 
 }  // namespace
 
-bool export_keys(Connection& source, const std::string& pattern, std::FILE* out) {
-  Progress progress(count_keys(source));
+bool export_keys(Connection& source, const Selection& selection, std::FILE* out) {
+  const Holdings holdings = holdings_of(source, selection);
+  Progress progress(holdings.keys);
   std::string bytes;
   const bool is_read = read_keys(
-      source, pattern, progress,
+      source, selection, holdings, progress,
       [&](const Command& command) {
         const size_t before = bytes.size();
         append_command(command, &bytes);
-        progress.moved(bytes.size() - before);
+        if (command.front() != "SELECT") {
+          progress.moved(bytes.size() - before);
+        }
       },
       [&] {
         const bool is_written = std::fwrite(bytes.data(), 1, bytes.size(), out) == bytes.size();
@@ -97,12 +102,13 @@ bool import_keys(std::FILE* in, Connection& target) {
   return progress.failures() == 0;
 }
 
-bool copy_keys(Connection& source, const std::string& pattern, Connection& target) {
-  Progress progress(count_keys(source));
+bool copy_keys(Connection& source, const Selection& selection, Connection& target) {
+  const Holdings holdings = holdings_of(source, selection);
+  Progress progress(holdings.keys);
   Sending sending(target, progress, Sending::Repeats::kYes);
   bool target_lives = true;
   const bool is_read = read_keys(
-      source, pattern, progress,
+      source, selection, holdings, progress,
       [&](Command command) { target_lives = target_lives && sending.send(std::move(command)); },
       [&] { return target_lives; });
   target_lives = target_lives && sending.finish();

@@ -50,25 +50,9 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
   return true;
 }
 
-}  // namespace
-
-uint64_t unix_ms() {
-  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                   std::chrono::system_clock::now().time_since_epoch())
-                                   .count());
-}
-
-Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms) {
-  Command command = {"RESTORE", std::move(key), std::to_string(expire_at_ms), std::move(payload),
-                     "REPLACE"};
-  if (expire_at_ms != 0) {
-    command.emplace_back("ABSTTL");
-  }
-  return command;
-}
-
-bool read_keys(Connection& source, const std::string& pattern, Progress& progress,
-               const std::function<void(Command)>& take, const std::function<bool()>& some_done) {
+bool read_database(Connection& source, const std::string& pattern, Progress& progress,
+                   const std::function<void(Command)>& take,
+                   const std::function<bool()>& some_done) {
   const Reply time = source.ask({kTellsEnd, ""});
   if (time == nullptr) {
     return false;
@@ -97,10 +81,70 @@ bool read_keys(Connection& source, const std::string& pattern, Progress& progres
   return true;
 }
 
-uint64_t count_keys(Connection& source) {
-  const Reply reply = source.ask({"DBSIZE"});
-  const bool is_number = reply != nullptr && reply->type == REDIS_REPLY_INTEGER;
-  return is_number ? static_cast<uint64_t>(std::max(reply->integer, 0LL)) : 0;
+/// Proxies and the nodes of a Redis Cluster have database 0 alone, and some know no SELECT.
+bool go_to(Connection& source, uint64_t database, uint64_t* chosen) {
+  if (database != *chosen) {
+    const Reply reply = source.ask({"SELECT", std::to_string(database)});
+    *chosen = reply != nullptr && reply->type != REDIS_REPLY_ERROR ? database : *chosen;
+  }
+  return database == *chosen;
+}
+
+}  // namespace
+
+uint64_t unix_ms() {
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
+                                   std::chrono::system_clock::now().time_since_epoch())
+                                   .count());
+}
+
+Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms) {
+  Command command = {"RESTORE", std::move(key), std::to_string(expire_at_ms), std::move(payload),
+                     "REPLACE"};
+  if (expire_at_ms != 0) {
+    command.emplace_back("ABSTTL");
+  }
+  return command;
+}
+
+Holdings holdings_of(Connection& source, const Selection& selection) {
+  constexpr uint64_t kLastDatabase = 65'535;
+  Holdings holdings;
+  uint64_t chosen = 0;
+  for (uint64_t database = selection.database.value_or(0);
+       database <= selection.database.value_or(kLastDatabase) && go_to(source, database, &chosen);
+       ++database) {
+    const Reply size = source.ask({"DBSIZE"});
+    const bool is_told = size != nullptr && size->type == REDIS_REPLY_INTEGER;
+    if (!is_told || size->integer > 0 || database == 0) {
+      holdings.databases.push_back(database);
+      holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
+    }
+  }
+  go_to(source, 0, &chosen);
+  if (selection.database) {
+    holdings.databases = {*selection.database};  // if it is not there, reading says so
+  }
+  return holdings;
+}
+
+bool read_keys(Connection& source, const Selection& selection, const Holdings& holdings,
+               Progress& progress, const std::function<void(Command)>& take,
+               const std::function<bool()>& some_done) {
+  uint64_t chosen = 0;
+  for (const uint64_t database : holdings.databases) {
+    if (!go_to(source, database, &chosen)) {
+      progress.failed("SELECT", "there is no database " + std::to_string(database));
+      return false;
+    }
+    if (selection.to_database.value_or(database) != 0) {
+      take(selection.select_for(database));
+    }
+    if (!read_database(source, selection.pattern, progress, take, some_done)) {
+      return false;
+    }
+  }
+  return true;
 }
 
 void append_command(const Command& command, std::string* out) {

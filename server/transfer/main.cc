@@ -5,6 +5,7 @@
 #include <fstream>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,10 +23,11 @@ constexpr char kUsage[] =
     "       kindred-transfer import HOST:PORT < FILE    the same back, or an RDB file;\n"
     "                                                   redis-cli --pipe takes commands too\n"
     "Options: --match PATTERN     only keys that match; all\n"
+    "         --database N        only the keys of this database; all\n"
+    "         --to-database N     into this database; each key into its own\n"
     "         --auth FILE         a line 'password' or 'user password' for HOST, or FROM\n"
     "         --to-auth FILE      the same for TO\n"
-    "For an RDB file: --database N   the keys of this one; 0\n"
-    "                 --prefix TEXT  before all names\n"
+    "For an RDB file: --prefix TEXT  before all names\n"
     "                 --resume       goes on where the import of FILE was interrupted\n"
     "                 --unchecked    moves what it can of a damaged file\n"
     "Progress goes to the error output; the exit code is 0 where every key was moved.\n";
@@ -60,9 +62,13 @@ bool read_password(const std::string& path, Endpoint* endpoint) {
   return true;
 }
 
-bool read_number(const std::string& text, uint64_t* number) {
+/// Of no text there is none.
+bool read_number(const std::string& text, std::optional<uint64_t>* number) {
+  if (text.empty()) {
+    return true;
+  }
   const char* end = text.data() + text.size();
-  const auto [parsed_to, error] = std::from_chars(text.data(), end, *number);
+  const auto [parsed_to, error] = std::from_chars(text.data(), end, number->emplace());
   return error == std::errc() && parsed_to == end;
 }
 
@@ -70,12 +76,14 @@ bool read_number(const std::string& text, uint64_t* number) {
 std::string read_arguments(const std::vector<std::string>& words, Arguments* arguments) {
   std::string auth;
   std::string to_auth;
-  std::string database = "0";
+  std::string database;
+  std::string to_database;
   const std::map<std::string_view, std::string*> values = {
-      {"--match", &arguments->import.pattern},
+      {"--match", &arguments->import.keys.pattern},
       {"--auth", &auth},
       {"--to-auth", &to_auth},
       {"--database", &database},
+      {"--to-database", &to_database},
       {"--prefix", &arguments->import.prefix},
   };
   const std::map<std::string_view, bool*> switches = {
@@ -107,8 +115,11 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
   if (!is_known || arguments->endpoints.size() != wanted) {
     return is_known ? "wrong number of servers" : "what is to be done?";
   }
-  if (!read_number(database, &arguments->import.database)) {
+  if (!read_number(database, &arguments->import.keys.database)) {
     return "'" + database + "' is no database's number";
+  }
+  if (!read_number(to_database, &arguments->import.keys.to_database)) {
+    return "'" + to_database + "' is no database's number";
   }
   if (!auth.empty() && !read_password(auth, &arguments->endpoints.front())) {
     return "can't read '" + auth + "'";
@@ -163,11 +174,10 @@ int run(const std::vector<std::string>& words) {
     }
   }
   Connection& first = *connections.front();
-  const std::string& pattern = arguments.import.pattern;
-  const bool is_done = arguments.action == "export" ? export_keys(first, pattern, stdout)
-                       : arguments.action == "import"
-                           ? import(arguments, first)
-                           : copy_keys(first, pattern, *connections.back());
+  const Selection& keys = arguments.import.keys;
+  const bool is_done = arguments.action == "export"   ? export_keys(first, keys, stdout)
+                       : arguments.action == "import" ? import(arguments, first)
+                                                      : copy_keys(first, keys, *connections.back());
   return is_done ? 0 : 1;
 }
 

@@ -1,7 +1,6 @@
 #include "server/transfer/rdb_import.h"
 
 #include <chrono>
-#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -85,7 +84,6 @@ class Import {
     Clock::time_point kept = Clock::now();
     while (is_connected && (next = reader.next(&key)) == Next::kKey) {
       if (!is_left(key, from) || !is_wanted(key)) {
-        others_[key.database] += key.database == options_.database ? 0 : 1;
         continue;
       }
       is_connected = take(&key, sending, progress);
@@ -115,15 +113,6 @@ class Import {
       }
     };
     tell(expired_, "keys that have expired");
-    for (const auto& [database, keys] : others_) {
-      const std::string number = std::to_string(database);
-      std::string what = "keys of database ";
-      what += number;
-      what += "; --database ";
-      what += number;
-      what += " moves them";
-      tell(keys, what);
-    }
     tell(functions_, "libraries of functions; FUNCTION DUMP and FUNCTION RESTORE move them");
   }
 
@@ -132,7 +121,8 @@ class Import {
     return key.position >= from.position || from.left_over.contains(key.position);
   }
   bool is_wanted(const rdb::FileKey& key) const {
-    return key.database == options_.database && glob_match(options_.pattern, key.name);
+    return key.database == options_.keys.database.value_or(key.database) &&
+           glob_match(options_.keys.pattern, key.name);
   }
 
   /// False where the connection broke.
@@ -146,16 +136,16 @@ class Import {
                                      " bytes, more than a command can have");
       return true;
     }
-    return sending.send(
-        restore_command(options_.prefix + key->name, std::move(key->payload), key->expire_at_ms),
-        key->position);
+    return sending.send(options_.keys.select_for(key->database)) &&
+           sending.send(restore_command(options_.prefix + key->name, std::move(key->payload),
+                                        key->expire_at_ms),
+                        key->position);
   }
 
   std::FILE* file_;
   const ImportOptions& options_;
   uint64_t expired_ = 0;
   uint64_t functions_ = 0;
-  std::map<uint64_t, uint64_t> others_;  // keys by database
   bool is_interrupted_ = false;
   bool can_keep_ = true;
 };
@@ -183,8 +173,10 @@ std::string identity_of(std::FILE* file, const ImportOptions& options, Connectio
   if (std::fseek(file, -static_cast<long>(told.size()), SEEK_END) == 0) {
     told.resize(std::fread(told.data(), 1, told.size(), file));
   }
-  told += std::to_string(std::ftell(file)) + " " + std::to_string(options.database) + " " +
-          options.pattern + " " + options.prefix + " " + cluster_of(target) + " " + beginning;
+  told += std::to_string(std::ftell(file)) + " " +
+          std::to_string(options.keys.database.value_or(UINT64_MAX)) + " " +
+          std::to_string(options.keys.to_database.value_or(UINT64_MAX)) + " " +
+          options.keys.pattern + " " + options.prefix + " " + cluster_of(target) + " " + beginning;
   std::rewind(file);
   return std::to_string(rdb::crc64(0, told));
 }

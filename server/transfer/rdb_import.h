@@ -5,13 +5,13 @@
 #include <string>
 
 #include "server/transfer/connection.h"
+#include "server/transfer/key_stream.h"
 
 namespace kindred::transfer {
 
 struct ImportOptions {
-  std::string pattern = "*";
+  Selection keys;
   std::string prefix;         // before all names
-  uint64_t database = 0;      // the one whose keys are moved
   bool goes_on = false;       // where it was interrupted
   bool is_unchecked = false;  // moves what it can of a damaged file
 };

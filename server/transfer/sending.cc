@@ -57,7 +57,21 @@ void Sending::fail(const Command& command, std::string_view why) {
   progress_.failed(command.words.size() > 1 ? command.words[1] : "", why);
 }
 
+/// Nothing may pass it, also not what is sent again.
+bool Sending::select(const std::string& database) {
+  if (std::exchange(database_, database) == database) {
+    return true;
+  }
+  const Reply reply = finish() ? target_.ask({"SELECT", database}) : nullptr;
+  const bool is_refused = reply != nullptr && reply->type == REDIS_REPLY_ERROR;
+  database_error_ = is_refused ? "database " + database + ": " + std::string(text_of(*reply)) : "";
+  return reply != nullptr;
+}
+
 bool Sending::send(std::vector<std::string> words, uint64_t position) {
+  if (words.size() == 2 && words[0] == "SELECT") {
+    return select(words[1]);
+  }
   Command command{std::move(words), position};
   command.bytes =
       std::accumulate(command.words.begin(), command.words.end(), size_t{0},
@@ -67,8 +81,9 @@ bool Sending::send(std::vector<std::string> words, uint64_t position) {
   const bool is_too_long =
       std::any_of(command.words.begin(), command.words.end(),
                   [this](const std::string& word) { return word.size() > word_bytes_max_; });
-  if (is_too_long) {
-    fail(command, "longer than the target takes (proto-max-bulk-len)");
+  if (is_too_long || !database_error_.empty()) {
+    fail(command,
+         is_too_long ? "longer than the target takes (proto-max-bulk-len)" : database_error_);
     return true;
   }
   std::deque<Command>& kind = gathered_[makes_string(command.words) ? 0 : 1];

@@ -29,6 +29,7 @@ class Sending {
   /// `place`: where commands come from that are sent here, if an import goes on.
   Sending(Connection& target, Progress& progress, Repeats repeats, Bookmark::Place place = {});
 
+  /// Behind a SELECT that the target refuses, commands fail and are not sent.
   /// False where the connection broke. `position`: where the command comes from.
   [[nodiscard]] bool send(std::vector<std::string> words, uint64_t position = 0);
   /// Waits for all that is under way.
@@ -45,6 +46,7 @@ class Sending {
     int times_sent = 0;
   };
 
+  [[nodiscard]] bool select(const std::string& database);
   [[nodiscard]] bool send_gathered();
   void send(Command command);
   void fail(const Command& command, std::string_view why);
@@ -62,6 +64,8 @@ class Sending {
   size_t bytes_ = 0;        // under way
   size_t again_bytes_ = 0;  // of those that wait to be sent again
   uint64_t word_bytes_max_ = 0;
+  std::string database_ = "0";
+  std::string database_error_;  // why the target did not take it
   uint64_t next_position_;
   std::set<uint64_t> left_over_;
 };

@@ -1,9 +1,11 @@
 """Sends the same random commands to a node and to Debian's redis-server, and compares the replies.
 
     tests/differential/run.py [--commands 1000000] [--seed 1] [--resp 2] [--scripted] [--functions] [--large]
+                              [--databases] [--events]
 
 With --scripted each command is called by a script; with --functions many load functions and call them; with
---large many collections have hundreds of elements.
+--large many collections have hundreds of elements; with --databases keys lie in several. --events compares
+the keyspace events in place of the replies.
 Where they differ it prints the command and both replies, and the seed that repeats it."""
 
 import argparse
@@ -17,6 +19,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent)]
 
 from differential.commands import Commands  # noqa: E402
+from differential.databases import DatabaseCommands  # noqa: E402
+from differential.events import Events  # noqa: E402
 from differential.functions import FunctionCommands  # noqa: E402
 from differential.large import LargeCommands  # noqa: E402
 from differential.replies import Reader, command  # noqa: E402
@@ -38,6 +42,9 @@ class Server:
     def ask(self, commands):
         self._socket.sendall(b"".join(command(words) for words in commands))
         return [self._reader.read() for _ in commands]
+
+    def read(self):
+        return self._reader.read()
 
     def close(self):
         self._socket.close()
@@ -91,6 +98,8 @@ def main():
     parser.add_argument("--scripted", action="store_true")
     parser.add_argument("--functions", action="store_true")
     parser.add_argument("--large", action="store_true")
+    parser.add_argument("--databases", action="store_true")
+    parser.add_argument("--events", action="store_true")
     parser.add_argument("--engine", default="memory")
     parser.add_argument("--nodes", type=int, default=1)
     options = parser.parse_args()
@@ -106,10 +115,12 @@ def main():
             options.nodes, {"storage-engine": options.engine}) as cluster:
         redis, port = start_redis(folder)
         try:
-            differences = compare(Server(cluster.ports[0], options.resp), Server(port, options.resp),
-                                  options.seed, options.commands, progress,
-                                  options.scripted,
+            ours, theirs = Server(cluster.ports[0], options.resp), Server(port, options.resp)
+            if options.events:
+                ours, theirs = Events(ours, Server(cluster.ports[-1], 2)), Events(theirs, Server(port, 2))
+            differences = compare(ours, theirs, options.seed, options.commands, progress, options.scripted,
                                   FunctionCommands if options.functions
+                                  else DatabaseCommands if options.databases
                                   else LargeCommands if options.large else Commands)
         finally:
             redis.kill()

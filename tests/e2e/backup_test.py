@@ -13,8 +13,8 @@ KEYS = 3000
 FUNCTION = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 
 
-def client_of(node):
-    return redis.Redis(port=node.port, socket_timeout=30)
+def client_of(node, database=0):
+    return redis.Redis(port=node.port, db=database, socket_timeout=30)
 
 
 def write(client, values):
@@ -52,6 +52,8 @@ class BackupTest(unittest.TestCase):
         client_of(nodes[0]).rpush("long", *before)
         client_of(nodes[0]).lpop("long")
         client_of(nodes[0]).function_load(FUNCTION)
+        client_of(nodes[0], 3).set("k1", "of another")
+        client_of(nodes[0]).swapdb(3, 4)
         rows = self.backup(nodes[2], "first")
         self.assertEqual([row["result"] for row in rows], ["complete"] * 3)
         after = {f"k{number}": b"after" for number in range(0, KEYS, 2)}
@@ -71,6 +73,7 @@ class BackupTest(unittest.TestCase):
                 self.assertEqual(read(client_of(node), list(before)), before)
                 self.assertEqual(sorted(client_of(node).execute_command("DGET", "siblings")[1]),
                                  [b"one", b"two"])
+                self.assertEqual(client_of(node, 4).get("k1"), b"of another")
                 self.assertEqual(client_of(node).lrange("long", 0, -1), [key.encode() for key in before][1:])
                 wait_until(lambda at=node: client_of(at).function_list() != [], 10, "functions")
             if restart == 0:

@@ -2,6 +2,8 @@
 
 import unittest
 
+from differential.databases import DatabaseCommands
+from differential.events import Events
 from differential.functions import FunctionCommands
 from differential.large import LargeCommands
 from differential.run import Server, compare, start_redis
@@ -30,3 +32,11 @@ class DifferentialTest(unittest.TestCase):
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS), [])
             self.assertEqual(compare(first, theirs, seed, self.COMMANDS // 10, kind=FunctionCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 3, kind=LargeCommands), [])
+            self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
+
+    def test_random_commands_have_redis_events(self):
+        servers = [Server(port, 2) for port in (*self.cluster.ports[:2], self.redis_port, self.redis_port)]
+        for server in servers:
+            self.addCleanup(server.close)
+        self.assertEqual(compare(Events(*servers[:2]), Events(*servers[2:]), 3, self.COMMANDS // 10,
+                                 kind=DatabaseCommands), [])

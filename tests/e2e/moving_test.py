@@ -17,7 +17,7 @@ from harness.wait import wait_for_time, wait_until
 
 PROGRAM = os.environ.get("KINDRED_TRANSFER") or str(ROOT / "build" / "release" / "kindred-transfer")
 ENCODINGS = ("hash-max-listpack-entries", "zset-max-listpack-entries", "set-max-intset-entries")
-ELEMENTS_MAX = 32768
+ELEMENTS_MAX = 1 << 20
 
 
 def client_of(port):
@@ -201,6 +201,18 @@ class MovingTest(unittest.TestCase):
             load()
             self.assert_same_as(second)
 
+    def test_databases_are_copied_exported_and_imported(self):
+        numbers = (0, 1, 15)
+        for number in numbers:
+            redis.Redis(port=self.redis_port, db=number).set("k", number)
+        ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
+        self.assertEqual(self.transfer("copy", theirs, ours)[0], 0)
+        self.redis.flushall()
+        code, _, said = self.transfer("import", theirs, stdin=self.transfer("export", ours)[1])
+        self.assertEqual(code, 0, said)
+        for port in (self.port, self.redis_port):
+            self.assertEqual(tuple(int(redis.Redis(port=port, db=number).get("k")) for number in numbers), numbers)
+
     def test_what_fails_is_told(self):
         place = f"127.0.0.1:{self.port}"
         code, _, said = self.transfer("import", place, stdin=b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n")
@@ -231,11 +243,12 @@ class MovingTest(unittest.TestCase):
         wait_for_time(time.time() + 0.01)  # until its time is over
         code, _, said = self.transfer("import", file, f"127.0.0.1:{self.port}")
         self.assertEqual(code, 0, said)
-        self.assertIn("done: 1400 keys", said)
-        self.assertIn("left out: 1 keys of database 3; --database 3 moves them", said)
+        self.assertIn("done: 1401 keys", said)
+        self.assertEqual(redis.Redis(port=self.port, db=3).keys(), [b"elsewhere"])
         self.assertIn("left out: 1 libraries of functions", said)
         self.assert_same_as(self.copied_back())
-        code, _, said = self.transfer("import", file, f"127.0.0.1:{self.port}", "--database", 3, "--prefix", "db3:")
+        code, _, said = self.transfer("import", file, f"127.0.0.1:{self.port}", "--database", 3,
+                                      "--to-database", 0, "--prefix", "db3:")
         self.assertEqual(code, 0, said)
         self.assertEqual(self.node.get("db3:elsewhere"), b"3")
         self.node.flushall()
@@ -245,11 +258,11 @@ class MovingTest(unittest.TestCase):
 
     def test_what_is_too_large_is_named_and_the_rest_moved(self):
         self.redis.sadd("large\n", *range(ELEMENTS_MAX + 1))
-        self.redis.sadd("most", *range(ELEMENTS_MAX))
+        self.redis.sadd("many", *range(40_000))
         code, _, said = self.transfer("import", self.saved_file(), f"127.0.0.1:{self.port}")
         self.assertEqual(code, 1)
-        self.assertIn(r"failed: large\x0a: ERR the key would have more than 32768 elements", said)
-        self.assertEqual(self.node.scard("most"), ELEMENTS_MAX)
+        self.assertIn(r"failed: large\x0a: ERR the key would have more than 1048576 elements", said)
+        self.assertEqual(self.node.scard("many"), 40_000)
 
     def test_a_damaged_file_is_told_before_anything_is_moved(self):
         fill(self.redis, 700)

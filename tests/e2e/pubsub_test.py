@@ -11,7 +11,7 @@ from harness.wait import wait_until
 class PubsubTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3, {"workers": 2})
+        cls.cluster = Cluster(3, {"workers": 2, "request-timeout-ms": 5000})
         cls.addClassCleanup(cls.cluster.destroy)
         cls.cluster.start()
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
@@ -35,7 +35,7 @@ class PubsubTest(unittest.TestCase):
     def test_a_message_reaches_listeners_at_every_node_once(self):
         listeners = [self.listen(client, "news", patterns=["n*"]) for client in self.clients]
         told = self.clients[1].publish("news", "hello")
-        self.assertEqual(told, 2)  # of its own node
+        self.assertEqual(told, 6)
         for listener in listeners:
             found = [self.next_message(listener) for _ in range(2)]
             self.assertEqual(sorted((message["type"], message["channel"], message["data"])
@@ -80,11 +80,15 @@ class PubsubTest(unittest.TestCase):
         self.clients[1].publish("on", "heard")
         self.assertEqual(self.next_message(listener)["data"], b"heard")
 
-    def test_pubsub_tells_of_this_node(self):
-        self.listen(self.clients[0], "told")
-        self.assertIn(b"told", self.clients[0].pubsub_channels())
-        self.assertEqual(self.clients[0].pubsub_numsub("told"), [(b"told", 1)])
-        self.assertEqual(self.clients[1].pubsub_numsub("told"), [(b"told", 0)])
+    def test_pubsub_tells_of_all_nodes(self):
+        wait_until(lambda: self.clients[0].pubsub_numpat() == 0, 10, "clients that listened before are gone")
+        self.listen(self.clients[0], "told", patterns=["t*"])
+        self.listen(self.clients[2], "told", "told too", patterns=["t*", "u*"])
+        for client in self.clients:
+            self.assertEqual(client.pubsub_channels("told*"), [b"told", b"told too"])
+            self.assertEqual(client.pubsub_numsub("told", "untold"), [(b"told", 2), (b"untold", 0)])
+            self.assertEqual(client.pubsub_numpat(), 2)
+            self.assertEqual(client.eval("return redis.call('PUBLISH', 'told', '')", 0), 4)
 
     def test_monitor_shows_what_the_node_takes(self):
         port = self.cluster.ports[0]

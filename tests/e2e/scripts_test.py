@@ -1,5 +1,6 @@
 """Lua scripts: the same bytes as redis-server's, and what locks, limiters and queues build on them."""
 
+import concurrent.futures
 import contextlib
 import socket
 import threading
@@ -422,16 +423,45 @@ class ScriptsTest(unittest.TestCase):
         slowest = 0
         for number in range(200):
             begin = time.monotonic()
-            client.set(f"beside{number}", 1)
-            client.incr("{busy}")
+            client.set(f"{{beside}}{number}", 1)
+            self.clients[1].incr("{busy}")
             slowest = max(slowest, time.monotonic() - begin)
         self.assertLess(slowest, 4)
+        wait_until(lambda: "BUSY" in redis_cli(self.cluster.ports[0], "GET", "{busy}"), 20, "its keys are busy")
+        self.assertEqual(client.get("{beside}0"), b"1")
         deadline = time.monotonic() + 20
         while endless.is_alive() and time.monotonic() < deadline:
             with contextlib.suppress(redis.ResponseError):
                 client.script_kill()
             endless.join(0.2)
         self.assertFalse(endless.is_alive())
+
+    def test_short_scripts_do_not_starve_a_longer_one(self):
+        short = "redis.call('INCR', KEYS[2])"
+        over = threading.Event()
+
+        def produce(client):
+            count = 0
+            while not over.is_set():
+                client.eval(short, 2, "{fair}short", "{fair}count")
+                count += 1
+            return count
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            producers = [pool.submit(produce, client) for client in self.clients[:2]]
+            try:
+                for _ in range(50):
+                    self.clients[0].eval(short + " for i = 1, 20 do redis.call('GET', '{fair}' .. i) end",
+                                         2, "{fair}long", "{fair}count")
+            finally:
+                over.set()
+        self.assertEqual(int(self.clients[2].get("{fair}count")), 50 + sum(one.result() for one in producers))
+
+    def test_a_script_that_selects_first_is_isolated(self):
+        script = "redis.call('SELECT', 2) redis.call('SET', KEYS[1], (redis.call('GET', KEYS[1]) or 0) + 1)"
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda client: [client.eval(script, 1, "chosen") for _ in range(100)], self.clients))
+        self.assertEqual(redis.Redis(port=self.cluster.ports[0], db=2).get("chosen"), b"300")
 
     def test_loaded_scripts_are_known_at_every_node(self):
         digest = self.clients[0].script_load("return 'loaded ' .. ARGV[1]")

@@ -65,6 +65,21 @@ class UpgradeTest(unittest.TestCase):
             del self.away[node]
             self.let_them_write()
             self.assert_no_failures(f"with {node.name} on {name}")
+            self.assert_versions_get_along()
+
+    def assert_versions_get_along(self):
+        """Messages pass between them. What the version before could not follow is refused while it runs."""
+        clients = [redis.Redis(port=port, socket_timeout=10) for port in self.cluster.ports]
+        with clients[0].pubsub() as listener:
+            listener.subscribe("news")
+            wait_until(listener.get_message, 10, "the subscription is confirmed")
+            clients[-1].publish("news", "hello")
+            self.assertEqual(wait_until(listener.get_message, 10, "the message arrives")["data"], b"hello")
+        newer = [client for client, node in zip(clients, self.cluster.nodes) if node.program != self.before]
+        if 0 < len(newer) < NODES:
+            for words in (["SELECT", 1], ["FLUSHDB"], ["SWAPDB", 0, 1], ["KEYSPACE", "SET", "*", "TOGETHER", 0]):
+                with self.assertRaisesRegex(redis.ResponseError, "upgrade all nodes"):
+                    newer[0].execute_command(*words)
 
     def assert_no_failures(self, when):
         failures = [failure for writer in self.writers for failure in writer.failures]

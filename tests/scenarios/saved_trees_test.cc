@@ -93,11 +93,11 @@ void expect_as_counted(World& world) {
   EXPECT_EQ(found.tree.tree().root(), expected.tree.tree().root());
   const uint64_t now_ms = world.now.cluster_ms;
   EXPECT_EQ(found.count.live(now_ms), expected.count.live(now_ms));
-  EXPECT_EQ(found.count.expiring(now_ms), expected.count.expiring(now_ms));
+  EXPECT_EQ(found.count.of(0).expiring(now_ms), expected.count.of(0).expiring(now_ms));
   EXPECT_EQ(found.count.dead(now_ms), expected.count.dead(now_ms));
   EXPECT_EQ(found.count.crowded(), expected.count.crowded());
-  EXPECT_EQ(found.count.by_siblings(), expected.count.by_siblings());
-  EXPECT_EQ(found.count.by_clock(), expected.count.by_clock());
+  EXPECT_EQ(found.count.of(0).by_siblings(), expected.count.of(0).by_siblings());
+  EXPECT_EQ(found.count.of(0).by_clock(), expected.count.of(0).by_clock());
 }
 
 void write(World& world, NodeId at, const KeyRef& key, OpKind kind, uint64_t ttl_ms = 0) {
@@ -133,9 +133,9 @@ TEST(SavedTrees, ACopyThatIsTakenOverIsAsIfItsRecordsHadBeenRead) {
   Peer& back = start(world, saves);
   EXPECT_EQ(back.shard().metrics().restored_copies, kPartitions);
   expect_as_counted(world);
-  const Copy& copy = back.shard().copies().at(kPartition);
-  EXPECT_NE(copy.count.by_siblings()[0], 0U) << "tombstones";
-  EXPECT_NE(copy.count.by_siblings()[2], 0U) << "keys of two siblings";
+  CopyCount count = back.shard().copies().at(kPartition).count;
+  EXPECT_NE(count.of(0).by_siblings()[0], 0U) << "tombstones";
+  EXPECT_NE(count.of(0).by_siblings()[2], 0U) << "keys of two siblings";
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
 }
 

@@ -63,7 +63,8 @@ void check_stored_key(std::string_view stored) {
 
 // Of the present version a document is written as it was read; an older one is the same ever after.
 void check_cluster(std::string_view fields) {
-  constexpr uint16_t kPresent = 3;
+  constexpr uint16_t kPresent = 5;
+  constexpr uint16_t kOldestWritten = 4;
   ClusterDocument cluster;
   for (uint16_t version = 1; version <= kPresent; ++version) {
     std::string bytes("KINDREDC");
@@ -76,7 +77,7 @@ void check_cluster(std::string_view fields) {
     }
     std::string again;
     encode_cluster(cluster, &again);
-    require(version != kPresent || again == bytes);
+    require(version < kOldestWritten || again == bytes);
     std::string once_more;
     require(decode_cluster(again, &cluster) == ClusterBytes::kValid);
     encode_cluster(cluster, &once_more);

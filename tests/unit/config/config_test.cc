@@ -252,7 +252,7 @@ TEST(ConfigGet, AnswersForDirectivesOfRedissThatProgramsLookUp) {
   const std::pair<std::string, std::string> answers[] = {
       {"maxmemory", "0"},
       {"maxmemory-policy", "noeviction"},
-      {"databases", "1"},
+      {"databases", "16"},
       {"cluster-enabled", "yes"},
       {"maxmemory-clients", "25%"},
       {"client-output-buffer-limit",

@@ -1,11 +1,11 @@
 #include "replication/keyspace/keyspace.h"
-#include "replication/keyspace/key_partitions.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
 
+#include "replication/keyspace/key_partitions.h"
 #include "replication/keyspace/keyspace_words.h"
 
 namespace kindred {
@@ -147,7 +147,8 @@ TEST(KeyspaceWordsTest, WhatIsWrongIsSaid) {
   EXPECT_EQ(refusal({"a", "ttl", "0"}),
             "ttl must be a number of milliseconds, at least 1, not '0'");
   EXPECT_EQ(refusal({"a", "ttl"}), "'ttl' needs a value");
-  EXPECT_EQ(refusal({"a", "color", "red"}), "'color' is none of n, r, w, registers, resolver, ttl");
+  EXPECT_EQ(refusal({"a", "color", "red"}),
+            "'color' is none of n, r, w, registers, resolver, ttl, together");
 }
 
 TEST(KeyspaceWordsTest, ANumberOfCopiesBoundsTheQuorums) {

@@ -185,7 +185,7 @@ TEST(Fill, AloneIsWholeAtOnce) {
 
 TEST(Count, FollowsWritesDeletesAndExpiry) {
   Node node({1});
-  LiveCount& count = node.shard().copies().at(kPartition).count;
+  LiveCount& count = node.shard().copies().at(kPartition).count.of(0);
   Operation set = Node::set("v");
   set.expire_at_ms = node.now.cluster_ms + 1000;
   node.submit(set);

@@ -69,7 +69,7 @@ class Peer final : public ShardPorts {
     outcome.state.own();
     outcomes[token] = std::move(outcome);
   }
-  void reply_scan(ClientToken, ScanPage&&) override {}
+  void reply_scan(ClientToken token, ScanPage&& page) override { pages[token] = std::move(page); }
   void reply_repair(RepairToken token, const RepairReport& report) override {
     EXPECT_TRUE(reports.emplace(token, report).second);
   }
@@ -83,6 +83,7 @@ class Peer final : public ShardPorts {
 
   std::map<RepairToken, RepairReport> reports;
   std::map<ClientToken, Outcome> outcomes;
+  std::map<ClientToken, ScanPage> pages;
   KeyPartitions partitions{kPartitions};  // as the document installed last has them
   bool refuses_stores = false;
   uint64_t stores = 0;

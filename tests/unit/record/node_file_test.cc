@@ -152,12 +152,28 @@ TEST(NodeFileTest, EveryFlippedBitAndEveryCutIsRefused) {
   }
 }
 
+TEST(NodeFileTest, TheNewVersionIsWrittenOnlyWhereItIsNeeded) {
+  ClusterDocument cluster = small_cluster();
+  EXPECT_EQ(encode(cluster)[8], 4);
+  for (uint8_t number = 16; number-- > 0;) {
+    cluster.databases.push_back({number, cluster.flush_stamp});
+  }
+  cluster.regrouping = {Regrouping::Phase::kClosing,
+                        cluster.epoch,
+                        cluster.members.front().id,
+                        {{.pattern = "q:*", .together = 2}}};
+  EXPECT_EQ(encode(cluster)[8], 5);
+  ClusterDocument decoded;
+  ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
+  EXPECT_TRUE(decoded == cluster);
+}
+
 TEST(NodeFileTest, WellSummedNonsenseIsRefused) {
   const std::string bytes = encode(small_cluster());
   ClusterDocument decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
-  newer[8] = 5;
+  newer[8] = 6;
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
   uint64_t valid = 0;
   for (size_t bit = 80; bit < (bytes.size() - 8) * 8; ++bit) {

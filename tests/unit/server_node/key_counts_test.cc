@@ -31,7 +31,8 @@ class Ports final : public KeyCountPorts {
     return in_reach;
   }
   bool is_in_reach(NodeId node) override { return !down.contains(node); }
-  void ask_count(NodeId holder, uint64_t question, std::vector<uint16_t> partitions) override {
+  void ask_count(NodeId holder, uint64_t question, DatabaseId,
+                 std::vector<uint16_t> partitions) override {
     asked.push_back({holder, question, std::move(partitions)});
   }
   void counted(Asker, uint64_t keys) override { total = keys; }
@@ -48,7 +49,7 @@ class KeyCountsTest : public testing::Test {
  protected:
   KeyCountsTest() { ports_.owners = {{0, {1, 2}}, {1, {1, 2}}, {2, {2, 3}}}; }
 
-  void begin() { counts_.begin({0, 7}, 3, kTimeoutMs, 0); }
+  void begin() { counts_.begin({0, 7}, 0, 3, kTimeoutMs, 0); }
 
   Ports ports_;
   KeyCounts counts_{ports_};

@@ -140,8 +140,9 @@ TEST_F(FlowTest, CommandsOnEverythingWaitForAll) {
   service().answer(0);
   resume();
   ASSERT_EQ(service().other_tokens().size(), 1U);
-  EXPECT_EQ(asked(), 2U) << "what comes after may begin";
+  EXPECT_EQ(asked(), 1U) << "a write behind it would be counted";
   worker_.hub().number_done(service().other_tokens()[0], 7);
+  resume();
   service().answer(1);
   EXPECT_EQ(sent(session_), "+OK\r\n:7\r\n$-1\r\n");
 }

@@ -47,6 +47,12 @@ GETDEL copied
 GETDEL copied
 DEL b c none
 UNLINK d
+SETBIT bits 1 1
+SETBIT bits 1 1
+RENAME bits other
+MOVE other 3
+SELECT 3
+DEL other
 )";
 
 class LikeRedisNotificationsTest : public LikeRedisTest {};
@@ -66,6 +72,7 @@ TEST_F(LikeRedisNotificationsTest, ChangesArePublishedAsThere) {
       continue;
     }
     compare_bytes(line(text), text);
+    worker_.hub().resume();
     const std::string ours = say(listener, "PING");
     EXPECT_EQ(ours, redis_->talk(their_listener, line("PING"), count_replies(ours))) << text;
   }
@@ -79,6 +86,7 @@ class NotificationsTest : public OkTest {
   }
   /// What the listener has heard since, as channel and message, a line each.
   std::string heard() {
+    worker_.hub().resume();
     std::string text;
     ReplyParser parser;
     parser.feed(sent(listener_));
@@ -96,7 +104,7 @@ TEST_F(NotificationsTest, NothingIsToldUnlessItIsAskedFor) {
   say(session_, "SET k v");
   notify("A");
   say(session_, "SET k v");
-  EXPECT_EQ(sent(listener_), "") << "neither K nor E";
+  EXPECT_EQ(heard(), "") << "neither K nor E";
   notify("Eg");
   say(session_, "SET k v EX 100");
   EXPECT_EQ(heard(), "__keyevent@0__:expire k\n");
@@ -107,8 +115,8 @@ TEST_F(NotificationsTest, RenameTellsBothKeys) {
   say(session_, "SET k v");
   say(session_, "RENAME k other");
   EXPECT_EQ(heard(),
-            "__keyevent@0__:set k\n__keyevent@0__:rename_to other\n"
-            "__keyevent@0__:rename_from k\n");
+            "__keyevent@0__:set k\n__keyevent@0__:rename_from k\n"
+            "__keyevent@0__:rename_to other\n");
 }
 
 TEST_F(NotificationsTest, TheStoresOwnWritesAreTold) {
@@ -133,10 +141,15 @@ TEST(NotificationsOfUnknownOutcomesTest, AreNotMade) {
   unknown.dot = {1, 1};
   Operation operation;
   operation.kind = OpKind::kSet;
-  notifications.asked(*parse_event_classes("KEA"), 7, *find_command("set"), operation, 0);
-  EXPECT_TRUE(notifications.any());
-  EXPECT_TRUE(notifications.answered(7, unknown).empty());
-  EXPECT_FALSE(notifications.any());
+  const uint32_t wanted = *parse_event_classes("KEA") | kWantChangedKeys;
+  operation.key.key = "k";
+  notifications.asked(wanted, 7, *find_command("set"), operation, {}, 0);
+  notifications.answered(wanted, 7, unknown);
+  EXPECT_FALSE(notifications.any_under_way());
+  EXPECT_TRUE(notifications.gathered() == (Changes{{}, {}, {{"k", 0, /*is_settled=*/false}}}))
+      << "caches drop it all the same";
+  notifications.answered(wanted, 8, unknown);
+  EXPECT_TRUE(notifications.gathered().all_keys) << "of a write from before anybody tracked";
 }
 
 TEST(EventClasses, ArePrintedAsRedisDoes) {

@@ -62,7 +62,7 @@ class ScriptedService final : public NodeService {
   }
   std::vector<std::pair<ClientToken, Await>>& awaits() { return awaits_; }
 
-  void count_keys(ClientToken token) override { other_tokens_.push_back(token); }
+  void count_keys(ClientToken token, DatabaseId) override { other_tokens_.push_back(token); }
   void keys_in_slot(ClientToken token, uint16_t, uint32_t) override {
     other_tokens_.push_back(token);
   }
@@ -76,7 +76,10 @@ class ScriptedService final : public NodeService {
   std::vector<std::pair<ClientToken, KeyspaceRequest>>& keyspace_requests() {
     return keyspace_requests_;
   }
-  void flush_all(ClientToken token) override { other_tokens_.push_back(token); }
+  void swap_databases(ClientToken token, uint8_t, uint8_t) override {
+    other_tokens_.push_back(token);
+  }
+  void flush(ClientToken token, DatabaseSet) override { other_tokens_.push_back(token); }
   void rewrite_config(ClientToken token) override { other_tokens_.push_back(token); }
   void info(ClientToken token, std::vector<std::string>) override {
     other_tokens_.push_back(token);
@@ -116,7 +119,16 @@ class ScriptedService final : public NodeService {
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
     other_tokens_.push_back(token);
   }
-  void spread(const Publication& publication) override { spread_.push_back(publication.message); }
+  void announce(Question) override {}
+  void poll(ClientToken token, Question question) override {
+    if (question.kind == Question::Kind::kPublish) {
+      spread_.push_back(question.words.back());
+    }
+    other_tokens_.push_back(token);
+  }
+  void tell_changes(Changes changes) override { changes_.push_back(std::move(changes)); }
+  const std::vector<Changes>& changes() const { return changes_; }
+  bool has_older_members() override { return false; }
   const std::vector<std::string>& spread_messages() const { return spread_; }
   void shut_down() override {}
   std::shared_ptr<const ClusterDocument> cluster() override { return inner_.cluster(); }
@@ -124,6 +136,7 @@ class ScriptedService final : public NodeService {
   std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
   uint64_t cluster_now_ms() override { return now_ms_; }
+  void pass_ms(uint64_t ms) { now_ms_ += ms; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
   void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
@@ -142,6 +155,7 @@ class ScriptedService final : public NodeService {
   std::vector<std::pair<ClientToken, KeyspaceRequest>> keyspace_requests_;
   std::vector<ClientToken> other_tokens_;
   std::vector<std::string> spread_;
+  std::vector<Changes> changes_;
   uint64_t now_ms_ = 1'700'000'000'000;
   size_t prefetches_ = 0;
 };

@@ -1,42 +1,10 @@
-"""Keyspace notifications, CONFIG REWRITE and the limits of users, by python3-redis."""
+"""CONFIG REWRITE and the limits of users, by python3-redis."""
 
 import time
 import unittest
 
 import redis
 from harness.cluster import Cluster
-from harness.wait import wait_until
-
-
-def next_message(listener):
-    return wait_until(lambda: listener.get_message(ignore_subscribe_messages=True), 10,
-                      "a message arrives")
-
-
-class NotificationsTest(unittest.TestCase):
-    def test_the_coordinators_listeners_hear_of_changes(self):
-        with Cluster(3, {"workers": 2, "storage-engine": "memory"}) as cluster:
-            clients = [redis.Redis(port=port) for port in cluster.ports]
-            for client in clients:
-                client.config_set("notify-keyspace-events", "KEA")
-            listeners = []
-            for client in clients[:2]:
-                listener = client.pubsub()
-                self.addCleanup(listener.close)
-                listener.psubscribe("__key*__:*")
-                wait_until(listener.get_message, 10, "the subscription is confirmed")
-                listeners.append(listener)
-            for number in range(20):
-                clients[number % 2].set(f"k:{number}", "v")
-            for place, listener in enumerate(listeners):
-                heard = [next_message(listener) for _ in range(20)]
-                keys = {message["data"] for message in heard
-                        if message["channel"] == b"__keyevent@0__:set"}
-                self.assertEqual(keys, {b"k:%d" % number for number in range(place, 20, 2)})
-                self.assertIn(b"__keyspace@0__:k:%d" % place,
-                              {message["channel"] for message in heard})
-                self.assertIsNone(listener.get_message(ignore_subscribe_messages=True),
-                                  "what other nodes did")
 
 
 class ConfigRewriteTest(unittest.TestCase):

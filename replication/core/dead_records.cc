@@ -1,0 +1,36 @@
+#include "replication/core/dead_records.h"
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+DeadRecords::DeadRecords(const ClusterDocument& cluster)
+    // A regrouping leaves a list of databases, until a FLUSHALL has made dead what it left behind.
+    : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
+      groups_(cluster.keyspaces),
+      other_groups_(cluster.regrouping.is_under_way() ? cluster.regrouping.other
+                                                      : cluster.keyspaces) {
+  for (DatabaseId id = 0; id < kDatabases; ++id) {
+    stamps_[id] = are_all_alike_ ? cluster.flush_stamp : cluster.database(id).flush_stamp;
+  }
+}
+
+Stamp DeadRecords::of_key(const KeyRef& key) const {
+  const DatabaseId database = database_of(key.key);
+  const std::string_view name = key_name(key.key);
+  const bool is_in_place = (groups_.empty() && !has_key_prefix(key.key)) ||
+                           key.slot == groups_.slot_of(database, name) ||
+                           key.slot == other_groups_.slot_of(database, name);
+  return is_in_place || KINDRED_BUG(old_place_lives_on) ? stamps_[database] : ~Stamp{0};
+}
+
+DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {
+  DatabaseSet changed =
+      groups_.differences(before.groups_) | groups_.differences(before.other_groups_);
+  for (DatabaseId id = 0; id < kDatabases; ++id) {
+    changed |= stamps_[id] != before.stamps_[id] ? only_database(id) : 0;
+  }
+  return changed;
+}
+
+}  // namespace kindred

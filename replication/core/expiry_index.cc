@@ -1,0 +1,86 @@
+#include "replication/core/expiry_index.h"
+
+#include <iterator>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kBytesAroundKey = 112;
+/// A key that reaches the copy so long after its end is no news any more.
+constexpr uint64_t kDeadOnArrivalMs = 10'000;
+
+uint64_t end_of(const LiveMark& mark) {
+  return mark.live ? mark.dies_at_ms : 0;
+}
+
+}  // namespace
+
+void ExpiryIndex::turn(bool is_on) {
+  *this = ExpiryIndex(bytes_max_);
+  is_on_ = is_on;
+}
+
+void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+                         uint64_t now_ms) {
+  if (changed_) {
+    changed_->insert(key.hash);
+  }
+  if (end_of(before) != 0 && end_of(before) != end_of(after)) {
+    if (const auto at = keys_.find({end_of(before), key.hash}); at != keys_.end()) {
+      Entry entry = take(at);
+      // A removal found the key alive, however late it comes here.
+      if (entry.dies_at_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
+        replaced_.push_back(std::move(entry));
+      }
+    }
+  }
+  if (end_of(after) != 0 && end_of(after) + kDeadOnArrivalMs > now_ms) {
+    add(key, end_of(after));
+  }
+}
+
+void ExpiryIndex::add_found(const KeyRef& key, uint64_t dies_at_ms) {
+  if (changed_ && !changed_->contains(key.hash)) {
+    add(key, dies_at_ms);
+  }
+}
+
+void ExpiryIndex::add(const KeyRef& key, uint64_t dies_at_ms) {
+  const Moment moment(dies_at_ms, key.hash);
+  if ((horizon_ && moment >= *horizon_) || !keys_.try_emplace(moment, key.key).second) {
+    return;
+  }
+  bytes_ += kBytesAroundKey + key.key.size();
+  while (bytes_ > bytes_max_ && keys_.size() > 1) {
+    horizon_ = keys_.rbegin()->first;
+    take(std::prev(keys_.end()));
+  }
+}
+
+ExpiryIndex::Entry ExpiryIndex::take(Keys::iterator at) {
+  Entry entry{at->first.first, std::move(at->second)};
+  bytes_ -= kBytesAroundKey + entry.key.size();
+  keys_.erase(at);
+  return entry;
+}
+
+void ExpiryIndex::drop(DatabaseSet databases) {
+  for (auto next = keys_.begin(); next != keys_.end();) {
+    if (const auto at = next++; has_database(databases, database_of(at->second))) {
+      take(at);
+    }
+  }
+}
+
+std::vector<ExpiryIndex::Entry> ExpiryIndex::take_dead(uint64_t up_to_ms, size_t count_max) {
+  std::vector<Entry> dead;
+  while (dead.size() < count_max && !keys_.empty() && keys_.begin()->first.first <= up_to_ms) {
+    dead.push_back(take(keys_.begin()));
+  }
+  return dead;
+}
+
+}  // namespace kindred

@@ -1,0 +1,1 @@
+kindred_library(kindred_expiry SOURCES expiry_watch.cc DEPENDS kindred_core)

@@ -1,0 +1,149 @@
+#include "replication/expiry/expiry_watch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/keyspace/key_groups.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint32_t kSearchPageEntriesMax = 256;
+constexpr uint32_t kSearchPageBytesMax = 1U << 20;
+constexpr size_t kKeysALookMax = 8192;
+constexpr uint64_t kBehindMsMax = 1000;
+
+}  // namespace
+
+void ExpiryWatch::turn(bool is_on, Now now) {
+  if (is_on == core_.expiries.is_on()) {
+    return;
+  }
+  core_.expiries.turn(is_on);
+  partitions_.clear();
+  next_from_.reset();
+  request_ = 0;
+  if (is_on) {
+    begin_search({now.cluster_ms - kGraceMs, 0}, now);
+  }
+}
+
+void ExpiryWatch::on_flush(DatabaseSet databases, Now now) {
+  if (core_.expiries.is_on()) {
+    core_.expiries.drop(databases);
+    // For what has outlived it.
+    next_from_ = next_from_.value_or(ExpiryIndex::Moment(now.cluster_ms - 2 * kGraceMs, 0));
+  }
+}
+
+void ExpiryWatch::begin_search(ExpiryIndex::Moment from, Now now) {
+  from_ = from;
+  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+    Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
+    bool may_have_any = copy.sweep.has_value();
+    copy.count.for_each([&](DatabaseId, LiveCount& count) {
+      may_have_any |= count.expiring(now.cluster_ms) != 0 || count.expired(now.cluster_ms) != 0;
+    });
+    if (copy.state != CopyState::kNone && may_have_any) {
+      partitions_.push_back(static_cast<uint16_t>(p));
+    }
+  }
+  place_ = {};
+  request_ = 0;
+  core_.expiries.end_page();
+  read(now);
+}
+
+void ExpiryWatch::look(Now now) {
+  ExpiryIndex& index = core_.expiries;
+  tell(index.take_dead(now.cluster_ms - kGraceMs, kKeysALookMax));
+  if (const auto horizon = index.horizon(); horizon && partitions_.empty() && index.has_room()) {
+    index.lift_horizon();
+    next_from_ = std::min(*horizon, next_from_.value_or(*horizon));
+  }
+  if (partitions_.empty() && next_from_) {
+    begin_search(*std::exchange(next_from_, std::nullopt), now);
+  }
+  if (!partitions_.empty() &&
+      now.cluster_ms > std::max(from_.first, told_behind_ms_) + kBehindMsMax) {
+    told_behind_ms_ = now.cluster_ms;
+    core_.news.misses_expired = true;
+  }
+  read(now);
+}
+
+void ExpiryWatch::read(Now now) {
+  if (partitions_.empty() || request_ != 0 ||
+      !core_.budget.may_begin(BackgroundWork::kSweeps, now.mono_us)) {
+    return;
+  }
+  request_ = counted_id(core_.config.shard_index, IdKind::kExpiry, ++counter_);
+  FetchRange range = place_.range(partitions_.back(), request_);
+  range.entries_max = kSearchPageEntriesMax;
+  range.bytes_max = kSearchPageBytesMax;
+  range.values_wanted = false;
+  core_.expiries.begin_page();
+  core_.ports.read_range(range, request_);
+}
+
+void ExpiryWatch::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
+                                bool done, Now now) {
+  if (id != request_) {
+    return;
+  }
+  request_ = 0;
+  if (!ok) {
+    return core_.expiries.end_page();  // the next look reads the page again
+  }
+  for (const RangeEntry& entry : entries) {
+    core_.budget.spend(BackgroundWork::kSweeps,
+                       BackgroundBudget::kBytesPerKey + entry.record.size());
+    place_.go_behind(entry.key);
+    if (State state; core_.ports.decode(entry.key, entry.record, &state)) {
+      core_.filter(entry.key, state);
+      const LiveMark mark = live_mark(state);
+      if (mark.live && ExpiryIndex::Moment(mark.dies_at_ms, entry.key.hash) >= from_) {
+        core_.expiries.add_found(entry.key, mark.dies_at_ms);
+      }
+    }
+  }
+  core_.expiries.end_page();
+  if (done) {
+    partitions_.pop_back();
+    place_ = {};
+  }
+  read(now);
+}
+
+void ExpiryWatch::tell_replaced() {
+  tell(std::exchange(core_.expiries.replaced(), {}));
+}
+
+/// One copy may have missed a PERSIST. So many have to agree as meet every acknowledged write, or
+/// all that are in reach.
+void ExpiryWatch::tell(std::vector<ExpiryIndex::Entry> dead) {
+  if (dead.empty()) {
+    return;
+  }
+  const ClusterDocument& cluster = core_.cluster();
+  const KeyGroups groups(cluster.keyspaces);
+  for (ExpiryIndex::Entry& entry : dead) {
+    const SlotIndex slot = key_slot(entry.key);
+    const auto partition = static_cast<uint16_t>(core_.partitions().of(entry.key, slot));
+    const bool is_left_behind = slot != groups.slot_of(database_of(entry.key), key_name(entry.key));
+    if (is_left_behind || !cluster.holds(partition, core_.self)) {
+      continue;
+    }
+    const ResolvedQuorum quorum = resolve_quorum(
+        QuorumSpec{}, core_.quorum_of(core_.keyspace_of(entry.key)),
+        static_cast<uint8_t>(cluster.replicas_met(partition)), core_.copies_of(partition));
+    const uint8_t needed = KINDRED_BUG(one_copy_tells_an_expiry)
+                               ? 1
+                               : std::min(quorum.modify_read, core_.owners_up(partition));
+    core_.news.expired.push_back({std::move(entry.key), entry.dies_at_ms, needed});
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,54 @@
+#include "replication/keyspace/key_groups.h"
+
+#include <algorithm>
+
+namespace kindred {
+
+namespace {
+
+/// Slots between the groups that one pattern makes in two databases.
+constexpr uint32_t kDatabaseStride = kSlotCount / kDatabases;
+
+/// "bull:mail" of "bull:mail:wait" and 2; all of a name that has no more.
+std::string_view first_parts(std::string_view name, uint8_t parts) {
+  size_t end = name.find(':');
+  for (; parts > 1 && end != std::string_view::npos; --parts) {
+    end = name.find(':', end + 1);
+  }
+  return name.substr(0, end);
+}
+
+}  // namespace
+
+KeyGroups::KeyGroups(const Keyspaces& keyspaces) {
+  for (const Keyspace& keyspace : keyspaces) {
+    if (keyspace.together) {
+      rules_.push_back({database_of(keyspace.pattern), std::string(key_name(keyspace.pattern)),
+                        *keyspace.together});
+    }
+  }
+  std::ranges::stable_sort(rules_, is_closer, &Rule::pattern);
+}
+
+SlotIndex KeyGroups::slot_of(DatabaseId database, std::string_view name) const {
+  for (const Rule& rule : rules_) {
+    if (rule.database == database && fits_name(rule.pattern, name)) {
+      return rule.parts != 0 ? key_slot(first_parts(name, rule.parts))
+                             : (key_slot(rule.pattern) + database * kDatabaseStride) % kSlotCount;
+    }
+  }
+  return key_slot(name);
+}
+
+DatabaseSet KeyGroups::differences(const KeyGroups& other) const {
+  const auto missing = [](const std::vector<Rule>& these, const std::vector<Rule>& among) {
+    DatabaseSet databases = 0;
+    for (const Rule& rule : these) {
+      databases |= std::ranges::find(among, rule) == among.end() ? only_database(rule.database) : 0;
+    }
+    return databases;
+  };
+  return missing(rules_, other.rules_) | missing(other.rules_, rules_);
+}
+
+}  // namespace kindred

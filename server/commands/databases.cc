@@ -1,0 +1,194 @@
+#include "server/commands/databases.h"
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/membership/key_edits.h"
+#include "server/commands/families.h"
+#include "server/commands/options.h"
+
+namespace kindred {
+
+namespace {
+
+/// One question to the node, answered by a number, by OK or by an error.
+class AskNode final : public Task {
+ public:
+  explicit AskNode(std::function<void(NodeService&, ClientToken)> ask) : ask_(std::move(ask)) {}
+
+  void start(Call& call) override { call.ask_service(ask_); }
+  bool holds_arguments() const override { return true; }  // commands behind it wait
+  void number_done(Call& call, uint64_t number) override {
+    call.reply().integer(static_cast<int64_t>(number));
+  }
+  void status_done(Call& call, std::string& error) override {
+    error.empty() ? call.reply().ok() : call.error(error);
+  }
+
+ private:
+  std::function<void(NodeService&, ClientToken)> ask_;
+};
+
+void run_select(Call& call) {
+  if (const auto database = database_argument(call, 1)) {
+    call.session().select(*database);
+    call.reply().ok();
+  }
+}
+
+void run_dbsize(Call& call) {
+  if (!refuse_while_carried(call)) {
+    call.start(std::make_unique<AskNode>(
+        [id = call.database_id()](NodeService& service, ClientToken token) {
+          service.count_keys(token, id);
+        }));
+  }
+}
+
+void run_flush(Call& call) {
+  const bool valid =
+      call.arg_count() == 1 ||
+      (call.arg_count() == 2 && (is_word(call.arg(1), "async") || is_word(call.arg(1), "sync")));
+  if (!valid) {
+    return call.error(error_text::kSyntax);
+  }
+  const bool of_all = call.spec().id == CommandId::kFlushall;
+  if (!of_all && refuse_for_older_members(call)) {
+    return;
+  }
+  call.session().forget_last_write();
+  const DatabaseSet databases = of_all ? kAllDatabases : only_database(call.database_id());
+  call.start(std::make_unique<AskNode>(
+      [databases](NodeService& service, ClientToken token) { service.flush(token, databases); }));
+}
+
+void run_swapdb(Call& call) {
+  constexpr std::string_view kSecond = "ERR invalid second DB index";
+  if (parse_int64(call.arg(1)) && !parse_int64(call.arg(2))) {
+    return call.error(kSecond);
+  }
+  const auto one = database_argument(call, 1, "ERR invalid first DB index");
+  const auto other = one ? database_argument(call, 2, kSecond) : std::nullopt;
+  if (!other) {
+    return;
+  }
+  if (one == other) {
+    return call.reply().ok();
+  }
+  call.start(std::make_unique<AskNode>([one, other](NodeService& service, ClientToken token) {
+    service.swap_databases(token, *one, *other);
+  }));
+}
+
+constexpr CommandSpec kDatabasesCommands[] = {
+    {.name = "dbsize",
+     .id = CommandId::kDbsize,
+     .run = run_dbsize,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 1,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Counts the keys of the chosen database, in the whole cluster.",
+     .tips = "request_policy:all_shards response_policy:agg_sum"},
+    {.name = "flushall",
+     .id = CommandId::kFlushall,
+     .run = run_flush,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -1,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
+     .summary = "Deletes every key of every database.",
+     .syntax = "[ASYNC | SYNC]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+    {.name = "flushdb",
+     .id = CommandId::kFlushdb,
+     .run = run_flush,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -1,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
+     .summary = "Deletes every key of the chosen database.",
+     .syntax = "[ASYNC | SYNC]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+    {.name = "select",
+     .id = CommandId::kSelect,
+     .run = run_select,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
+     .categories = {AclCategory::kConnection},
+     .group = "connection",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Chooses the database, 0 to 15.",
+     .syntax = "index"},
+    {.name = "swapdb",
+     .id = CommandId::kSwapdb,
+     .run = run_swapdb,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "4.0.0",
+     .complexity = "O(1)",
+     .summary = "Exchanges the numbers of two databases, for the clients of all nodes.",
+     .syntax = "index1 index2"},
+};
+
+}  // namespace
+
+std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_view not_a_number) {
+  const auto number = parse_int64(call.arg(index));
+  if (!number || *number > INT32_MAX || *number < INT32_MIN) {
+    call.error(!not_a_number.empty() ? not_a_number
+               : !number
+                   ? error_text::kNotAnInteger
+                   : "ERR value is out of range, value must between -2147483648 and 2147483647");
+  } else if (*number < 0 || *number >= kDatabases) {
+    call.error(error_text::kDbIndexOutOfRange);
+  } else if (*number == 0 || !refuse_for_older_members(call)) {
+    return static_cast<uint8_t>(*number);
+  }
+  return std::nullopt;
+}
+
+bool refuse_while_carried(Call& call) {
+  const bool is_carried = call.hub().layout().is_being_carried(call.session().database());
+  if (is_carried) {
+    call.error(kRegroupingUnderWay);
+  }
+  return is_carried;
+}
+
+bool refuse_for_older_members(Call& call) {
+  const bool any = call.service().has_older_members();
+  if (any) {
+    call.error(
+        "ERR a member runs a version without databases and TOGETHER; upgrade all nodes first");
+  }
+  return any;
+}
+
+std::span<const CommandSpec> databases_commands() {
+  return kDatabasesCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,86 @@
+#include "server/figures/figures.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace kindred {
+
+void WorkerFigures::add(const WorkerFigures& other) {
+  sessions.add(other.sessions);
+  background.add(other.background);
+  shard.coordinated_reads += other.shard.coordinated_reads;
+  shard.coordinated_writes += other.shard.coordinated_writes;
+  shard.passed_on_requests += other.shard.passed_on_requests;
+  shard.read_repairs += other.shard.read_repairs;
+  shard.read_repairs_left += other.shard.read_repairs_left;
+  shard.quorum_failures += other.shard.quorum_failures;
+  shard.restamped_writes += other.shard.restamped_writes;
+  shard.recomputed_modifications += other.shard.recomputed_modifications;
+  shard.hedged_reads += other.shard.hedged_reads;
+  shard.overload_refusals += other.shard.overload_refusals;
+  shard.conflicts_seen += other.shard.conflicts_seen;
+  shard.conflicts_hidden += other.shard.conflicts_hidden;
+  shard.stale_reads += other.shard.stale_reads;
+  shard.quarantined_records += other.shard.quarantined_records;
+  shard.damaged_records_received += other.shard.damaged_records_received;
+  shard.storage_failures += other.shard.storage_failures;
+  shard.filled_copies += other.shard.filled_copies;
+  shard.exchanges += other.shard.exchanges;
+  shard.failed_exchanges += other.shard.failed_exchanges;
+  shard.exchanged_keys += other.shard.exchanged_keys;
+  shard.exchange_repairs += other.shard.exchange_repairs;
+  shard.exchanged_bytes += other.shard.exchanged_bytes;
+  shard.last_full_cycle_ms = std::max(shard.last_full_cycle_ms, other.shard.last_full_cycle_ms);
+  shard.reap_rounds += other.shard.reap_rounds;
+  shard.reaped_keys += other.shard.reaped_keys;
+  shard.pruned_keys += other.shard.pruned_keys;
+  shard.emptied_copies += other.shard.emptied_copies;
+  shard.restored_copies += other.shard.restored_copies;
+  shard.checked_copies += other.shard.checked_copies;
+  shard.mended_copies += other.shard.mended_copies;
+  shard.rounds_disbelieved += other.shard.rounds_disbelieved;
+  shard.reap_waiting += other.shard.reap_waiting;
+  shard.reap_held_up_by =
+      shard.reap_held_up_by != 0 ? shard.reap_held_up_by : other.shard.reap_held_up_by;
+  tree_bytes += other.tree_bytes;
+  shard.hints_refused += other.shard.hints_refused;
+  shard.fallback_coordinated += other.shard.fallback_coordinated;
+  hint_counts.add(other.hint_counts);
+  hints_pending += other.hints_pending;
+  clients += other.clients;
+  waiting_clients += other.waiting_clients;
+  operations_in_flight += other.operations_in_flight;
+  for (size_t number = 0; number < databases.size(); ++number) {
+    databases[number].add(other.databases[number]);
+  }
+  lua_bytes += other.lua_bytes;
+  input_bytes_max = std::max(input_bytes_max, other.input_bytes_max);
+  output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
+  expired_keys += other.expired_keys;
+  tracking.clients += other.tracking.clients;
+  tracking.keys += other.tracking.keys;
+  tracking.items += other.tracking.items;
+  tracking.prefixes += other.tracking.prefixes;
+  for (size_t i = 0; i < by_siblings.size(); ++i) {
+    by_siblings[i] += other.by_siblings[i];
+    by_clock[i] += other.by_clock[i];
+  }
+  actor = actor != 0 ? actor : other.actor;
+  filling_copies += other.filling_copies;
+  whole_copies += other.whole_copies;
+  failed_writes += other.failed_writes;
+  dropped_messages += other.dropped_messages;
+  engine.records += other.engine.records;
+  engine.data_bytes += other.engine.data_bytes;
+  engine.memory_bytes += other.engine.memory_bytes;
+  engine.disk_bytes += other.engine.disk_bytes;
+  for (size_t kind = 0; kind < listened.size(); ++kind) {
+    std::vector<uint64_t> all;
+    std::set_union(listened[kind].begin(), listened[kind].end(), other.listened[kind].begin(),
+                   other.listened[kind].end(), std::back_inserter(all));
+    listened[kind] = std::move(all);
+  }
+}
+
+}  // namespace kindred

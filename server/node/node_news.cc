@@ -1,0 +1,48 @@
+// What the node gives its NewsDesk.
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/keyspace_events.h"
+#include "protocol/peer/frame.h"
+#include "server/node/node.h"
+
+namespace kindred {
+
+void Node::open_news() {
+  NewsDesk::Outlets outlets;
+  outlets.send = [this](NodeId to, std::string_view payload) {
+    std::string frame;
+    encode_frame(FrameKind::kPublication, origin(), payload, &frame);
+    send_frame(to, frame);
+  };
+  outlets.adopt_classes = [this](uint32_t classes) {
+    if (classes == config_->notify_events) {
+      return;
+    }
+    log_.notice("notify-keyspace-events is '" + event_classes_text(classes) +
+                "' now, as it was set at another node");
+    auto changed = std::make_shared<Config>(*config_);
+    changed->notify_events = classes;
+    config_ = std::move(changed);
+    post_to_all([config = config_](Worker& worker) { worker.set_config(config); });
+  };
+  news_.emplace(workers_, shared_, std::move(outlets));
+  news_->set_config(*config_, /*sets_events_for_all=*/false);
+}
+
+void Node::refresh_news_peers() {
+  std::vector<NewsPeer> peers;
+  bool any_older = false;
+  for (const MemberView& member : membership_->others()) {
+    const auto known = capabilities_.find(member.id);
+    const bool takes_news =
+        known != capabilities_.end() && (known->second & capability::kNews) != 0;
+    any_older = any_older || (known != capabilities_.end() && !takes_news);
+    peers.push_back({member.id, member.is_up, takes_news});
+  }
+  shared_.has_older_members.store(any_older, std::memory_order_relaxed);
+  news_->set_peers(std::move(peers));
+}
+
+}  // namespace kindred

@@ -1,0 +1,91 @@
+// A worker's part in what nodes tell and ask each other for their clients' sake.
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/keyspace_events.h"
+#include "server/node/worker.h"
+
+namespace kindred {
+
+Tally Worker::answer(const Question& question) {
+  Tally tally = hub_.answer(question);
+  if (question.kind == Question::Kind::kState && driver_) {
+    tally[worker_state::kWrites] += driver_->shard().hints().pending_count();
+    tally[worker_state::kSweeps] += driver_->shard().is_sweeping() ? 1 : 0;
+  }
+  if (question.kind == Question::Kind::kClaim) {
+    refresh_news();
+  }
+  return tally;
+}
+
+void Worker::refresh_news() {
+  if (!is_inventory_taken_) {
+    return;
+  }
+  const uint32_t wanted = shared_.sessions.wanted_changes.load(std::memory_order_relaxed);
+  wants_copy_news_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
+  driver_->shard().want_news(wants_copy_news_, (wanted & kWantChangedKeys) != 0, refresh_now());
+  // The router goes on at the end of each turn, so also at the end of the timer's.
+  if (!wants_copy_news_ && !hub_.router().is_regrouping() && hub_.script_claims().is_idle()) {
+    news_time_.stop();
+  } else if (!news_time_.active()) {
+    news_time_.start(Shard::kExpiryLookMs, Shard::kExpiryLookMs);
+  }
+}
+
+void Worker::post_changed_keys(const Changes& changes) {
+  if (workers_.size() == 1 || shared_.sessions.tracking_clients == 0) {
+    return;
+  }
+  const auto keys =
+      std::make_shared<const Changes>(Changes{{}, {}, changes.keys, changes.all_keys});
+  for (const auto& worker : workers_) {
+    if (worker.get() != this) {
+      worker->changed_keys_.post(keys);
+    }
+  }
+}
+
+void Worker::take_changed_keys() {
+  std::vector<std::shared_ptr<const Changes>> arrived;
+  changed_keys_.take(&arrived);
+  for (const auto& changes : arrived) {
+    hub_.tracking().invalidate(*changes);
+  }
+}
+
+/// As in Redis, a write that this node has acknowledged invalidates before any later reply.
+void Worker::before_commands() {
+  refresh_now();
+  if (hub_.tracking().figures().clients != 0) {
+    take_changed_keys();
+    hub_.tracking().end_turn();
+  }
+}
+
+void Worker::on_news_time() {
+  if (wants_copy_news_) {
+    driver_->shard().look_for_expired(refresh_now());
+  }
+  hub_.wake_yielding_scripts();
+  refresh_news();
+}
+
+void Worker::take_copy_news() {
+  CopyNews& news = driver_->shard().news();
+  Changes& changes = hub_.gathered_changes();
+  changes.all_keys = std::exchange(news.misses_expired, false) || changes.all_keys;
+  for (const CopyNews::Expired& expired : std::exchange(news.expired, {})) {
+    changes.votes.push_back({view_->document->database(database_of(expired.key)).number,
+                             std::string(key_name(expired.key)), expired.at_ms,
+                             expired.copies_needed});
+  }
+  for (const std::string& key : std::exchange(news.late, {})) {
+    changes.keys.push_back({std::string(key_name(key))});
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,168 @@
+#include "server/routing/key_carrier.h"
+
+#include <algorithm>
+
+#include "protocol/record/record.h"
+#include "replication/causal/bug_bank.h"
+#include "replication/quorum/quorum.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kCarriedBytesMax = size_t{16} << 20;
+constexpr size_t kBytesAroundCarried = 80;
+constexpr uint32_t kWalkPageKeys = 512;
+constexpr size_t kWalkCarriesMax = 32;  // at once
+
+}  // namespace
+
+void KeyCarrier::set_cluster(std::shared_ptr<const ClusterDocument> cluster) {
+  const auto before = std::exchange(cluster_, std::move(cluster));
+  if (before != nullptr && before->regrouping == cluster_->regrouping) {
+    return;
+  }
+  carries_.clear();
+  under_way_.clear();
+  answers_.clear();
+  carried_ = {};
+  carried_bytes_ = 0;
+  if (const Walk over = std::exchange(walk_, {}); over.done) {
+    over.done(false, over.keys);
+  }
+}
+
+ClientToken KeyCarrier::next_token() {
+  return kFirstRouterToken + ++counter_;
+}
+
+/// Owners alone count: the read meets every write from before, and every later read meets the
+/// write.
+QuorumSpec KeyCarrier::quorum_for(const KeyRef& key, OpKind kind) {
+  const Keyspace* keyspace = find_keyspace(
+      kind == OpKind::kRead ? cluster_->regrouping.other : cluster_->keyspaces, key.key);
+  QuorumDefaults defaults;
+  defaults.read = 1;
+  defaults.write =
+      keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
+  const ResolvedQuorum quorum =
+      resolve_quorum({}, defaults, static_cast<uint8_t>(cluster_->replicas_met(key.partition)),
+                     static_cast<uint8_t>(cluster_->serving_owners(key.partition).size()));
+  QuorumSpec spec;
+  if (kind == OpKind::kRead) {
+    spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.modify_read;
+  } else {
+    spec.pw = quorum.write.needed;
+  }
+  return spec;
+}
+
+void KeyCarrier::carry(const std::string& key) {
+  if (!under_way_.insert(key).second) {
+    return;
+  }
+  const ClientToken token = next_token();
+  carries_[token].key = key;
+  const std::string old_key = layout_.other_key(database_of(key), key_name(key));
+  Operation read;
+  read.flags = op_flag::kWantState;
+  read.key = make_key(old_key, layout_.partitions());
+  read.quorum = quorum_for(read.key, read.kind);
+  ports_.send(token, read);
+}
+
+void KeyCarrier::write(ClientToken token, const std::string& key, const State& state) {
+  Operation merge;
+  merge.kind = OpKind::kPut;
+  merge.modification = Modification::kCarry;
+  merge.key = make_key(key, layout_.partitions());
+  merge.quorum = quorum_for(merge.key, merge.kind);
+  std::string record;
+  encode_record(merge.key, state, &record);
+  merge.value = Value::borrowed(record);
+  ports_.send(token, merge);
+}
+
+void KeyCarrier::answered(ClientToken token, Outcome&& outcome) {
+  if (carries_.contains(token)) {
+    outcome.state.own();
+    answers_.emplace_back(token, std::move(outcome));
+  }
+}
+
+void KeyCarrier::go_on(const std::function<void(const std::string& key, bool ok)>& ended) {
+  for (walk_on(); !answers_.empty(); walk_on()) {
+    const auto [token, outcome] = std::move(answers_.front());
+    answers_.pop_front();
+    const bool ok = outcome.code == OutcomeCode::kOk;
+    Carry& carry = carries_.at(token);
+    if (ok && !std::exchange(carry.is_read, true) && !outcome.state.never_written()) {
+      write(token, carry.key, outcome.state);
+      continue;
+    }
+    const std::string key = std::move(carry.key);
+    carries_.erase(token);
+    end(key, ok);
+    ended(key, ok);
+  }
+}
+
+void KeyCarrier::end(const std::string& key, bool ok) {
+  under_way_.erase(key);
+  if (walk_.awaited.erase(key) != 0) {
+    walk_.has_failed = walk_.has_failed || !ok;
+    walk_.keys += ok ? 1 : 0;
+  }
+  if (!ok) {
+    return;
+  }
+  if (carried_bytes_ > kCarriedBytesMax) {
+    carried_.clear();
+    carried_bytes_ = 0;
+  }
+  carried_.insert(key);
+  carried_bytes_ += kBytesAroundCarried + key.size();
+}
+
+void KeyCarrier::carry_all(WalkDone done) {
+  if (cluster_ == nullptr || cluster_->regrouping.phase != Regrouping::Phase::kCarrying) {
+    return done(false, 0);
+  }
+  walk_.done = std::move(done);
+}
+
+void KeyCarrier::scanned(ClientToken token, ScanPage&& page) {
+  if (token == walk_.scan) {
+    walk_.scan = 0;
+    walk_.has_failed = !page.ok;
+    walk_.page = std::move(page);
+  }
+}
+
+void KeyCarrier::walk_on() {
+  while (walk_.done && walk_.scan == 0 && walk_.awaited.size() < kWalkCarriesMax) {
+    if (!walk_.page) {
+      walk_.scan = next_token();
+      ports_.send_scan(walk_.scan, {.cursor = walk_.cursor, .count = kWalkPageKeys});
+    } else if (!walk_.page->keys.empty() && !walk_.has_failed) {
+      const std::string found = std::move(walk_.page->keys.back().key);
+      walk_.page->keys.pop_back();
+      const std::string key = layout_.full_key(database_of(found), key_name(found));
+      if (key != found && !has_carried(key)) {
+        walk_.awaited.insert(key);
+        carry(key);
+      }
+    } else if (walk_.awaited.empty()) {
+      const bool ok = !std::exchange(walk_.has_failed, false);
+      walk_.cursor = ok ? walk_.page->cursor : walk_.cursor;
+      walk_.page.reset();
+      if (!ok || walk_.cursor == 0) {
+        std::exchange(walk_.done, nullptr)(ok, walk_.keys);
+      }
+    } else {
+      return;
+    }
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,43 @@
+#include "server/routing/key_layout.h"
+
+#include <utility>
+
+namespace kindred {
+
+KeyLayout::KeyLayout(const ClusterDocument& cluster, KeyPartitions partitions)
+    : partitions_(std::move(partitions)),
+      groups_(cluster.keyspaces),
+      other_groups_(cluster.regrouping.other) {
+  for (uint8_t number = 0; number < kDatabases; ++number) {
+    ids_[number] = cluster.database_numbered(number);
+  }
+  const Regrouping& regrouping = cluster.regrouping;
+  moving_ = regrouping.is_under_way() ? groups_.differences(other_groups_) : 0;
+  carried_ = regrouping.phase == Regrouping::Phase::kCarrying ? moving_ : 0;
+  is_plain_ =
+      ids_[0] == 0 && !regrouping.is_under_way() && !has_database(groups_.differences({}), 0);
+}
+
+void KeyLayout::place(uint8_t database, KeyRef* key) const {
+  const DatabaseId id = id_of(database);
+  key->database = database;
+  key->is_routed = true;
+  key->slot = groups_.slot_of(id, key->key);
+  // Only layers go by the key.
+  const std::string full = partitions_.layers() > 1 ? full_key(id, key->key) : std::string();
+  key->partition = static_cast<uint16_t>(partitions_.of(full, key->slot));
+}
+
+std::string KeyLayout::full_key(DatabaseId id, std::string_view name) const {
+  return kindred::full_key(id, groups_.slot_of(id, name), name);
+}
+
+std::string KeyLayout::other_key(DatabaseId id, std::string_view name) const {
+  return kindred::full_key(id, other_groups_.slot_of(id, name), name);
+}
+
+bool KeyLayout::moves(DatabaseId id, std::string_view name) const {
+  return has_database(moving_, id) && groups_.slot_of(id, name) != other_groups_.slot_of(id, name);
+}
+
+}  // namespace kindred

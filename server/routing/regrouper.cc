@@ -1,0 +1,161 @@
+#include "server/routing/regrouper.h"
+
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/membership/key_edits.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kQuietWaitMs =
+    10'000;  // for members, hints and sweeps; nobody else waits meanwhile
+constexpr uint64_t kClosingMsMax = 3000;
+constexpr uint64_t kRestMs = 250;
+constexpr uint64_t kComplaintMs = 10'000;
+/// A request that ends while the first round goes may leave a hint at a member that has answered.
+constexpr unsigned kQuietRounds = 2;
+
+constexpr std::string_view kNotQuiet =
+    "TRYAGAIN keys are moved only while all members are up, no hints wait and no flush is being "
+    "swept; nothing was changed";
+
+bool is_quiet(const MembersState& members) {
+  return members.all_answered && !members.any_behind && !members.any_writes;
+}
+
+}  // namespace
+
+void Regrouper::begin(Keyspaces wanted, std::function<void(std::string_view error)> done,
+                      uint64_t now_ms) {
+  if (!is_idle()) {
+    return done(kRegroupingUnderWay);
+  }
+  request_ = {ports_.document()->keyspaces, std::move(wanted), std::move(done),
+              now_ms + kQuietWaitMs};
+}
+
+void Regrouper::tick(uint64_t now_ms) {
+  now_ms_ = now_ms;
+  const auto document = ports_.document();
+  const Regrouping& regrouping = document->regrouping;
+  if (request_ && regrouping.is_under_way()) {
+    request_->deadline_ms = now_ms + kQuietWaitMs;
+  }
+  if (is_waiting_ || now_ms < rests_until_ms_) {
+    return;
+  }
+  if (!regrouping.is_under_way()) {
+    if (request_) {
+      request_->has_begun ? answer_when_swept() : start_when_quiet();
+    }
+    return;
+  }
+  if (ports_.driver_for(regrouping.driver) != self_) {
+    return;
+  }
+  if (std::exchange(driven_, regrouping.since_epoch) != regrouping.since_epoch) {
+    closes_until_ms_ = now_ms + kClosingMsMax;
+    quiet_rounds_ = 0;
+    has_carried_ = false;
+    ports_.tell_operator("Moving keys to the places that their keyspaces give them");
+  }
+  regrouping.phase == Regrouping::Phase::kClosing ? close(regrouping) : carry(regrouping);
+}
+
+/// No sweep may be left: what an earlier regrouping left behind may lie where keys are to go.
+void Regrouper::start_when_quiet() {
+  const Stamp swept = ports_.document()->flush_stamp;
+  ask_members([this, swept](const MembersState& members) {
+    if (!is_quiet(members) || members.any_sweeps) {
+      return now_ms_ >= request_->deadline_ms ? answer(kNotQuiet) : void();
+    }
+    is_waiting_ = true;
+    ports_.edit_document(
+        [self = self_, swept, before = request_->before,
+         wanted = request_->wanted](ClusterDocument* next) {
+          return next->keyspaces == before && next->flush_stamp == swept
+                     ? begin_regrouping(wanted, self, next)
+                     : "TRYAGAIN a flush or another change of keyspaces came in between";
+        },
+        [this](std::string_view error, uint64_t /*epoch*/) {
+          is_waiting_ = false;
+          request_->has_begun = true;
+          return error.empty() ? void() : answer(error);
+        });
+  });
+}
+
+void Regrouper::close(const Regrouping& regrouping) {
+  if (quiet_rounds_ >= kQuietRounds || KINDRED_BUG(closing_not_awaited)) {
+    return take_step(begin_carrying, regrouping.since_epoch);
+  }
+  if (now_ms_ >= closes_until_ms_) {
+    return take_step(give_up_regrouping, regrouping.since_epoch);
+  }
+  ask_members([this](const MembersState& members) {
+    quiet_rounds_ = is_quiet(members) ? quiet_rounds_ + 1 : 0;
+  });
+}
+
+void Regrouper::carry(const Regrouping& regrouping) {
+  if (has_carried_) {
+    return take_step(end_regrouping, regrouping.since_epoch);
+  }
+  is_waiting_ = true;
+  ports_.carry_all([this](bool ok, uint64_t keys) {
+    is_waiting_ = false;
+    has_carried_ = ok;
+    if (ok) {
+      ports_.tell_operator("All keys are at their new places; " + std::to_string(keys) +
+                           " were left to move");
+    } else {
+      rests_until_ms_ = now_ms_ + kRestMs;
+      if (now_ms_ >= complains_from_ms_) {
+        complains_from_ms_ = now_ms_ + kComplaintMs;
+        ports_.tell_operator(
+            "Moving keys is held up after " + std::to_string(keys) +
+            ": a quorum is missing, or the new owners are full; it is tried again");
+      }
+    }
+  });
+}
+
+/// So that DBSIZE is right when the answer comes, unless the store is large.
+void Regrouper::answer_when_swept() {
+  if (ports_.document()->keyspaces == request_->before) {
+    return answer(kNotQuiet);
+  }
+  ask_members([this](const MembersState& members) {
+    if ((!members.any_behind && !members.any_sweeps) || now_ms_ >= request_->deadline_ms) {
+      answer({});
+    }
+  });
+}
+
+void Regrouper::ask_members(std::function<void(const MembersState&)> then) {
+  is_waiting_ = true;
+  ports_.ask_members(ports_.document()->epoch,
+                     [this, next = std::move(then)](const MembersState& members) {
+                       is_waiting_ = false;
+                       next(members);
+                     });
+}
+
+/// One that fails is tried again, or was taken by another node.
+void Regrouper::take_step(std::string (*step)(uint64_t, ClusterDocument*), uint64_t since_epoch) {
+  is_waiting_ = true;
+  ports_.edit_document(
+      [step, since_epoch](ClusterDocument* next) { return step(since_epoch, next); },
+      [this](std::string_view error, uint64_t /*epoch*/) {
+        is_waiting_ = false;
+        rests_until_ms_ = error.empty() ? 0 : now_ms_ + kRestMs;
+      });
+}
+
+void Regrouper::answer(std::string_view error) {
+  std::exchange(request_, std::nullopt)->done(error);
+}
+
+}  // namespace kindred

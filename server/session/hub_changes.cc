@@ -1,0 +1,173 @@
+// What a worker's clients tell others, and hear of them: messages, and changes of keys.
+#include <utility>
+
+#include "protocol/command/keyspace_events.h"
+#include "protocol/resp/glob.h"
+#include "server/session/hub.h"
+#include "server/session/invariant.h"
+
+namespace kindred {
+
+size_t SessionHub::publish(const Publication& publication) {
+  size_t told = 0;
+  const auto tell = [&](const std::vector<SessionId>& listeners, std::string_view kind,
+                        const std::string* pattern) {
+    for (const SessionId id : listeners) {
+      Session* const session = find(id);
+      require(session != nullptr, "who is gone listens no more");
+      session->push([&](ReplyWriter& writer) {
+        writer.push(pattern != nullptr ? 4 : 3);
+        writer.bulk(kind);
+        if (pattern != nullptr) {
+          writer.bulk(*pattern);
+        }
+        writer.bulk(publication.channel);
+        writer.bulk(publication.message);
+      });
+    }
+    told += listeners.size();
+  };
+  const ListenKind kind =
+      publication.to_shard_channel ? ListenKind::kShardChannel : ListenKind::kChannel;
+  if (const auto* listeners = channels_.listeners(kind, publication.channel)) {
+    tell(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
+  }
+  if (!publication.to_shard_channel) {
+    channels_.for_each(ListenKind::kPattern,
+                       [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
+                         if (glob_match(pattern, publication.channel)) {
+                           tell(listeners, "pmessage", &pattern);
+                         }
+                       });
+  }
+  return told;
+}
+
+void SessionHub::wake_yielding_scripts() {
+  for (const ClientToken token : script_claims_.take_ready(service().mono_ms())) {
+    answer_next_turn(token);
+  }
+}
+
+Tally SessionHub::answer(const Question& question) {
+  const ListenKind kind =
+      question.of_shard_channels ? ListenKind::kShardChannel : ListenKind::kChannel;
+  const std::vector<std::string>& words = question.words;
+  const auto listeners_of = [&](const std::string& channel) {
+    const auto* listeners = channels_.listeners(kind, channel);
+    return listeners != nullptr ? listeners->size() : 0;
+  };
+  Tally tally;
+  switch (question.kind) {
+    case Question::Kind::kNothing:
+      break;
+    case Question::Kind::kClaim:
+      script_claims_.claim(question.number, service().mono_ms());
+      break;
+    case Question::Kind::kRelease:
+      script_claims_.release(question.number);
+      wake_yielding_scripts();
+      break;
+    case Question::Kind::kPublish:
+      tally[""] = publish({question.of_shard_channels, words[0], words[1]});
+      break;
+    case Question::Kind::kReceivers:
+      tally[""] = listeners_of(words[0]);
+      channels_.for_each(
+          ListenKind::kPattern, [&](const std::string& pattern, const auto& listeners) {
+            tally[""] +=
+                !question.of_shard_channels && glob_match(pattern, words[0]) ? listeners.size() : 0;
+          });
+      break;
+    case Question::Kind::kChannels:
+      channels_.for_each(kind, [&](const std::string& name, const auto& listeners) {
+        if (glob_match(words[0], name)) {
+          tally[name] = listeners.size();
+        }
+      });
+      break;
+    case Question::Kind::kListeners:
+      for (const std::string& name : words) {
+        tally[name] = listeners_of(name);
+      }
+      break;
+    case Question::Kind::kPatterns:
+      channels_.for_each(ListenKind::kPattern, [&](const std::string& name, const auto& listeners) {
+        tally[name] = listeners.size();
+      });
+      break;
+    case Question::Kind::kState:
+      tally[worker_state::kBehind] =
+          cluster_ == nullptr || cluster_->epoch < question.number ? 1 : 0;
+      tally[worker_state::kWrites] = router_.is_drained() ? 0 : 1;
+      break;
+  }
+  return tally;
+}
+
+void SessionHub::submit_noted(ClientToken token, const CommandSpec& spec,
+                              const Operation& operation) {
+  Operation noted = operation;
+  if (const uint32_t wanted = wanted_changes(); wanted != 0) {
+    const uint64_t client_id = places_[TokenParts::unpack(token).session.index].session->info().id;
+    notifications_.asked(wanted, token, spec, operation, {client_id, is_met_by_reads(operation)},
+                         now_ms_);
+    noted.flags |= is_write(operation.kind) ? flags_for_events() : 0;
+  }
+  if (router_.lets_pass(noted)) {
+    service_->submit(token, noted);
+  } else {
+    router_.submit(token, noted, service_->mono_ms() + settings_.request_timeout_ms);
+  }
+}
+
+bool SessionHub::is_met_by_reads(const Operation& write) const {
+  if (cluster_ == nullptr || !is_write(write.kind)) {
+    return true;
+  }
+  const Keyspace* keyspace = keyspace_of(write.key);
+  const size_t read =
+      keyspace != nullptr && keyspace->read != 0 ? keyspace->read : settings_.read_quorum;
+  const size_t written = write.quorum.w != QuorumSpec::kAsConfigured   ? write.quorum.w
+                         : keyspace != nullptr && keyspace->write != 0 ? keyspace->write
+                                                                       : settings_.write_quorum;
+  return read + written > cluster_->serving_owners(write.key.partition).size();
+}
+
+void SessionHub::publish_action(const CommandSpec& spec, const Operation& step,
+                                const Outcome& outcome) {
+  if (flags_for_events() != 0) {
+    notifications_.note_step(wanted_changes(), spec, step, outcome, now_ms_);
+  }
+}
+
+/// A client's own cache is told with the reply to its write, as in Redis.
+void SessionHub::tell_changes() {
+  Changes changes = std::exchange(notifications_.gathered(), {});
+  tracking_.invalidate(changes);
+  service_->tell_changes(std::move(changes));
+}
+
+void SessionHub::hear(const Changes& changes, bool with_keys) {
+  if (with_keys) {
+    tracking_.invalidate(changes);
+  }
+  if (channels_.count(ListenKind::kChannel) + channels_.count(ListenKind::kPattern) == 0) {
+    return;
+  }
+  const uint32_t classes = settings_.notify_events;
+  for (const KeyEvent& event : changes.events) {
+    if ((classes & event.event_class) == 0) {
+      continue;
+    }
+    const std::string database = "@" + std::to_string(event.database) + "__:";
+    if ((classes & event_class::kKeyspace) != 0) {
+      publish({false, "__keyspace" + database + event.key, event.name});
+    }
+    if ((classes & event_class::kKeyevent) != 0) {
+      publish({false, "__keyevent" + database + event.name, event.key});
+    }
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,272 @@
+#include "server/session/key_events.h"
+
+#include "protocol/command/keyspace_events.h"
+#include "replication/types/element_request.h"
+#include "replication/types/elements.h"
+#include "replication/types/list_commands.h"
+#include "replication/types/mutation.h"
+#include "replication/types/sorted_set.h"
+
+namespace kindred {
+
+namespace {
+
+struct Event {
+  std::string_view name;
+  uint32_t event_class = event_class::kString;
+};
+
+Event of_stream(ElementRequest::What what) {
+  using What = ElementRequest::What;
+  switch (what) {
+    case What::kAddEntry:
+      return {"xadd", event_class::kStream};
+    case What::kTrimEntries:
+      return {"xtrim", event_class::kStream};
+    case What::kRemoveEntries:
+      return {"xdel", event_class::kStream};
+    case What::kSetLastId:
+      return {"xsetid", event_class::kStream};
+    case What::kCreateGroup:
+      return {"xgroup-create", event_class::kStream};
+    case What::kSetGroupId:
+      return {"xgroup-setid", event_class::kStream};
+    case What::kDestroyGroup:
+      return {"xgroup-destroy", event_class::kStream};
+    case What::kCreateConsumer:
+      return {"xgroup-createconsumer", event_class::kStream};
+    case What::kDeleteConsumer:
+      return {"xgroup-delconsumer", event_class::kStream};
+    default:
+      return {};  // Redis tells nobody who reads or acknowledges
+  }
+}
+
+std::string_view event_of_list(const ElementWriteHead& write) {
+  using What = ElementRequest::What;
+  switch (write.what) {
+    case What::kPush:
+      return (write.cursor & push_flag::kAtFirst) != 0 ? "lpush" : "rpush";
+    case What::kPop:
+      return write.cursor == 0 ? "lpop" : "rpop";
+    case What::kSetAt:
+      return "lset";
+    case What::kInsertAt:
+      return "linsert";
+    case What::kRemoveEqual:
+      return "lrem";
+    case What::kTrim:
+      return "ltrim";
+    default:
+      return {};  // the command has a name of its own
+  }
+}
+
+Event of_elements(const Operation& operation) {
+  using What = ElementRequest::What;
+  const auto write = element_write_of(operation);
+  if (!write) {
+    return {};
+  }
+  if (write->type == kTypeStream) {
+    return of_stream(write->what);
+  }
+  if (write->type == kTypeList) {
+    return {event_of_list(*write), event_class::kList};
+  }
+  if (write->type == kTypeHyperLogLog) {
+    return {"pfadd", event_class::kString};
+  }
+  const bool is_hash = write->type == kTypeHash;
+  const bool is_sorted = write->type == kTypeSortedSet;
+  const uint32_t its_class = is_hash     ? event_class::kHash
+                             : is_sorted ? event_class::kSortedSet
+                                         : event_class::kSet;
+  switch (write->what) {
+    case What::kPut:
+    case What::kPutIfAbsent:
+      return {is_hash ? "hset" : "sadd", its_class};
+    case What::kRemove:
+      return {is_hash ? "hdel" : is_sorted ? "zrem" : "srem", its_class};
+    case What::kAddScored:
+      return {(write->cursor & score_flag::kIncrement) != 0 ? "zincr" : "zadd", its_class};
+    case What::kIncrement:
+      return {"hincrby", its_class};
+    case What::kIncrementByFloat:
+      return {"hincrbyfloat", its_class};
+    case What::kTake:
+      return {"spop", its_class};
+    case What::kTakeRange: {  // ZMPOP; the others have names of their own
+      ElementRequest request;
+      SortedRange range;
+      const bool is_known = decode_request(operation.value.bytes(), &request) &&
+                            request.arguments.size() == 1 &&
+                            decode_range(request.arguments.front(), &range);
+      return {is_known && range.is_reversed ? "zpopmax" : "zpopmin", its_class};
+    }
+    default:
+      return {};  // the command has a name of its own
+  }
+}
+
+Event of_modification(const Operation& operation, uint64_t now_ms) {
+  switch (operation.modification) {
+    case Modification::kSet:
+      return {"set"};
+    case Modification::kDelete:
+    case Modification::kGetDelete:
+      return {"del", event_class::kGeneric};
+    case Modification::kAppend:
+      return {"append"};
+    case Modification::kSetRange:
+      return {"setrange"};
+    case Modification::kIncrement:
+      return {"incrby"};
+    case Modification::kIncrementByFloat:
+      return {"incrbyfloat"};
+    case Modification::kExpire:
+      return {operation.expire_at_ms <= now_ms ? std::string_view("del") : "expire",
+              event_class::kGeneric};
+    case Modification::kPersist:
+      return {"persist", event_class::kGeneric};
+    case Modification::kBitfield:
+      return {"setbit"};
+    case Modification::kElements:
+      return of_elements(operation);
+    case Modification::kTransaction:  // its steps are told
+    case Modification::kCarry:
+    case Modification::kNone:
+      break;
+  }
+  return {};
+}
+
+/// No name: the operation writes nothing.
+Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
+  const bool deletes =
+      operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
+  switch (spec.id) {
+    case CommandId::kRename:
+    case CommandId::kRenamenx:
+      return {deletes ? std::string_view("rename_from") : "rename_to", event_class::kGeneric};
+    case CommandId::kMove:
+      return {deletes ? std::string_view("move_from") : "move_to", event_class::kGeneric};
+    case CommandId::kCopy:
+      return {"copy_to", event_class::kGeneric};
+    case CommandId::kRestore:
+    case CommandId::kRestoreAsking:
+      return {deletes ? std::string_view("del") : "restore", event_class::kGeneric};
+    case CommandId::kSort:
+      if (!deletes) {
+        return {"sortstore", event_class::kList};
+      }
+      break;
+    case CommandId::kSinterstore:
+    case CommandId::kSunionstore:
+    case CommandId::kSdiffstore:
+      if (!deletes) {
+        return {spec.name, event_class::kSet};
+      }
+      break;
+    case CommandId::kZinterstore:
+    case CommandId::kZunionstore:
+    case CommandId::kZdiffstore:
+    case CommandId::kZrangestore:
+    case CommandId::kZpopmin:
+    case CommandId::kZpopmax:
+    case CommandId::kZremrangebyrank:
+    case CommandId::kZremrangebyscore:
+    case CommandId::kZremrangebylex:
+      if (!deletes) {
+        return {spec.name, event_class::kSortedSet};
+      }
+      break;
+    case CommandId::kGeosearchstore:
+    case CommandId::kGeoradius:
+    case CommandId::kGeoradiusbymember:
+      if (!deletes) {
+        const bool is_search = spec.id == CommandId::kGeosearchstore;
+        return {is_search ? spec.name : "georadiusstore", event_class::kSortedSet};
+      }
+      break;
+    default:
+      break;
+  }
+  switch (operation.kind) {
+    case OpKind::kSet:
+      return {"set"};
+    case OpKind::kPut:
+      return {"dput"};
+    case OpKind::kRemove:
+      return {"ddel", event_class::kGeneric};
+    case OpKind::kModify:
+      return of_modification(operation, now_ms);
+    default:
+      return {};
+  }
+}
+
+}  // namespace
+
+bool looks_keys_up(const CommandSpec& spec) {
+  return (spec.has(CommandFlag::kReadonly) && spec.id != CommandId::kDexplain) ||
+         spec.id == CommandId::kGetdel || spec.id == CommandId::kGetex ||
+         spec.id == CommandId::kGetset;
+}
+
+bool is_hit(const Outcome& outcome, uint64_t now_ms) {
+  // An answer about a key that is not there is told as a value, too.
+  return (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms) != nullptr;
+}
+
+KeyEvents::KeyEvents(const CommandSpec& spec, const Operation& operation, uint64_t now_ms)
+    : database_(operation.key.database),
+      key_(operation.key.key),
+      now_ms_(now_ms),
+      reads_(!is_write(operation.kind)),
+      may_miss_(looks_keys_up(spec)) {
+  if (reads_) {
+    return;
+  }
+  const Event event = event_of(spec, operation, now_ms);
+  name_ = event.name;
+  class_ = event.event_class;
+  sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
+  is_of_elements_ = operation.modification == Modification::kElements;
+  is_told_after_next_ = name_ == "rename_to" || name_ == "move_to";
+}
+
+bool KeyEvents::has_changed(const Outcome& outcome) const {
+  if (name_ == "ltrim" && outcome.integer > 0) {
+    return true;  // Redis tells it also where it takes nothing off
+  }
+  // These write anew what is there, so that it outlives a removal elsewhere.
+  const bool counts_news = name_ == "sadd" || name_ == "pfadd";
+  return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
+         (!counts_news || outcome.integer > 0);
+}
+
+void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const {
+  const auto add_if = [&](bool is_so, std::string_view name, uint32_t its_class) {
+    if (is_so) {
+      events->push_back({database_, key_, std::string(name), its_class});
+    }
+  };
+  if (outcome.code != OutcomeCode::kOk) {
+    return;
+  }
+  add_if(may_miss_ && !is_hit(outcome, now_ms_), "keymiss", event_class::kKeyMiss);
+  if (!has_changed(outcome)) {
+    return;
+  }
+  const bool did_more = (outcome.effects & effect::kOnTheSide) != 0;
+  add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);
+  add_if(!name_.empty(), name_, class_);
+  add_if(sets_expiry_, "expire", event_class::kGeneric);
+  add_if(did_more && name_ == "xadd", "xtrim", event_class::kStream);
+  add_if(did_more && name_.empty(), "xgroup-createconsumer", event_class::kStream);
+  add_if(is_of_elements_ && (outcome.effects & effect::kRemoved) != 0, "del",
+         event_class::kGeneric);
+}
+
+}  // namespace kindred

@@ -1,0 +1,369 @@
+#include "server/session/tracking.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "protocol/command/introspection.h"
+#include "server/session/hub.h"
+#include "server/session/session.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kChangeBuckets = 4096;
+/// A key counts once more for so many bytes, so that the bound on keys is one on memory.
+constexpr size_t kBytesAWeight = 256;
+/// Where more waits behind a reply, the client is told to drop everything instead.
+constexpr size_t kWaitingBytesMax = size_t{4} << 20;
+constexpr uint64_t kWaitingMsMax = 750;
+constexpr size_t kBytesAroundName = 96;
+
+uint64_t weight_of(std::string_view key) {
+  return 1 + key.size() / kBytesAWeight;
+}
+
+size_t bytes_of(const std::vector<std::string>& keys) {
+  size_t bytes = 0;
+  for (const std::string& key : keys) {
+    bytes += kBytesAroundName + key.size();
+  }
+  return bytes;
+}
+
+/// RESP2 has no pushes: there it is a message, for a connection that listens on another's behalf.
+void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
+  const bool has_pushes = session.resp_version() == RespVersion::kResp3;
+  if (!has_pushes && (!is_target || session.listened().empty())) {
+    return;
+  }
+  session.push([&](ReplyWriter& writer) {
+    writer.push(has_pushes ? 2 : 3);
+    if (!has_pushes) {
+      writer.bulk("message");
+    }
+    writer.bulk(has_pushes ? "invalidate" : "__redis__:invalidate");
+    keys.empty() ? writer.null() : writer.array(keys.size());
+    for (const std::string& key : keys) {
+      writer.bulk(key);
+    }
+  });
+}
+
+}  // namespace
+
+void Tracking::start(Session& session, TrackingOptions options) {
+  const auto [at, is_new] = trackers_.try_emplace(session.info().id);
+  counters_.tracking_clients += is_new ? 1 : 0;
+  last_changes_.resize(kChangeBuckets);
+  Tracker& tracker = at->second;
+  tracker.session = &session;
+  session.set_tracker(&tracker);
+  drop_prefixes(tracker);
+  tracker.options = std::move(options);
+  tracker.is_target_gone = tracker.was_told_so = false;
+  tracker.reads_since = changes_;
+  for (const std::string& prefix : tracker.options.prefixes) {
+    by_prefix_[prefix].push_back(at->first);
+    ++prefix_lengths_[prefix.size()];
+    tracker.prefix_bytes += 2 * (kBytesAroundName + prefix.size());
+  }
+}
+
+void Tracking::drop_prefixes(Tracker& tracker) {
+  for (const std::string& prefix : tracker.options.prefixes) {
+    ClientIds& ids = by_prefix_.at(prefix);
+    ids.erase(std::find(ids.begin(), ids.end(), tracker.session->info().id));
+    if (ids.empty()) {
+      by_prefix_.erase(prefix);
+    }
+    if (--prefix_lengths_.at(prefix.size()) == 0) {
+      prefix_lengths_.erase(prefix.size());
+    }
+  }
+  tracker.prefix_bytes = 0;
+}
+
+void Tracking::stop(Session& session) {
+  if (session.tracker() == nullptr) {
+    return;
+  }
+  drop_prefixes(*session.tracker());
+  session.set_tracker(nullptr);
+  trackers_.erase(session.info().id);
+  waiting_.erase(session.info().id);
+  --counters_.tracking_clients;
+  if (trackers_.empty()) {
+    forget_all();
+  }
+}
+
+bool Tracking::add_target(uint64_t client_id) {
+  hub_.for_each([&](const Session& session) {
+    if (session.info().id == client_id) {
+      targets_[client_id] = session.id();
+    }
+  });
+  return targets_.contains(client_id);
+}
+
+void Tracking::note_closed(Session& session) {
+  stop(session);
+  note_closing(session);
+}
+
+void Tracking::note_closing(const Session& session) {
+  if (targets_.erase(session.info().id) != 0) {
+    hub_.service().run_at_hubs([gone = session.info().id](SessionHub& hub) {
+      for (auto& [id, tracker] : hub.tracking().trackers_) {
+        tracker.is_target_gone = tracker.is_target_gone || tracker.options.redirect == gone;
+      }
+    });
+  }
+}
+
+// --- what is read ---
+
+void Tracking::note_command(Tracker& tracker, const CommandSpec& spec,
+                            std::span<const std::string_view> args) {
+  const Transaction& transaction = tracker.session->transaction();
+  const bool is_queued = transaction.running() && spec.id != CommandId::kExec;
+  if (!is_queued) {
+    tracker.reads_since = changes_;
+  }
+  // CLIENT CACHING holds for the command behind it, and all that belongs to that one.
+  const CommandSpec* last = tracker.session->info().last_command;
+  if (!is_queued && !transaction.queueing() && last != nullptr &&
+      !last->name.starts_with("client|")) {
+    tracker.caching = false;
+  }
+  tracker.script_keys.clear();
+  if (spec.group == "scripting") {
+    for_each_key(spec, args, [&](size_t index) { tracker.script_keys.emplace_back(args[index]); });
+  } else {
+    note_reads(tracker, spec, args, is_queued);
+  }
+}
+
+void Tracking::note_script_command(Tracker& tracker, const CommandSpec& spec,
+                                   std::span<const std::string_view> args) {
+  note_reads(tracker, spec, args, /*were_read_before=*/true);
+}
+
+void Tracking::note_reads(Tracker& tracker, const CommandSpec& spec,
+                          std::span<const std::string_view> args, bool were_read_before) {
+  const TrackingOptions& options = tracker.options;
+  if (!spec.has(CommandFlag::kReadonly) || !is_on_keys(spec) || options.broadcasts ||
+      (tracker.caching ? options.opts_out : options.opts_in)) {
+    return;
+  }
+  for (const std::string& key : std::exchange(tracker.script_keys, {})) {
+    remember(tracker.session->info().id, key);  // as in Redis 7.0, whether it reads them or not
+  }
+  for_each_key(spec, args,
+               [&](size_t index) { note_read(tracker, args[index], were_read_before); });
+}
+
+/// Transactions and scripts read their keys before their commands run. A change in between has
+/// found nobody to tell.
+void Tracking::note_read(Tracker& tracker, std::string_view key, bool was_read_before) {
+  if (was_read_before && last_change_of(key) > tracker.reads_since) {
+    queue(tracker, {std::string(key)});
+  } else {
+    remember(tracker.session->info().id, key);
+  }
+}
+
+void Tracking::remember(uint64_t client_id, std::string_view key) {
+  const auto [at, is_new] = readers_.try_emplace(std::string(key));
+  if (is_new) {
+    weight_ += weight_of(key);
+    counters_.tracked_keys += weight_of(key);
+  }
+  ClientIds& ids = at->second;
+  if (std::find(ids.begin(), ids.end(), client_id) != ids.end()) {
+    return;
+  }
+  items_ -= ids.size();
+  if (ids.size() == ids.capacity()) {
+    ids.erase(std::remove_if(ids.begin(), ids.end(),
+                             [this](uint64_t id) { return !trackers_.contains(id); }),
+              ids.end());
+  }
+  ids.push_back(client_id);
+  items_ += ids.size();
+}
+
+uint64_t& Tracking::last_change_of(std::string_view key) {
+  return last_changes_[std::hash<std::string_view>()(key) % kChangeBuckets];
+}
+
+// --- what changes ---
+
+void Tracking::invalidate(const Changes& changes) {
+  if (trackers_.empty()) {
+    return;
+  }
+  if (changes.all_keys) {
+    // The table stays. A client may keep a value that came just before this, as node-redis 5 does,
+    // and then still hears of its next change.
+    drop_caches();
+  }
+  for (const ChangedKey& changed : changes.keys) {
+    last_change_of(changed.key) = ++changes_;
+    if (const auto at = readers_.find(changed.key); at != readers_.end()) {
+      forget(at, changed.client_id);
+    }
+  }
+  broadcast(changes.keys);
+}
+
+/// One message for each prefix and client.
+void Tracking::broadcast(const std::vector<ChangedKey>& changed) {
+  std::map<std::pair<std::string_view, uint64_t>, std::set<std::string_view>> messages;
+  for (const ChangedKey& one : changed) {
+    for (auto length = prefix_lengths_.begin();
+         length != prefix_lengths_.end() && length->first <= one.key.size(); ++length) {
+      const auto at = by_prefix_.find(std::string_view(one.key).substr(0, length->first));
+      for (size_t i = 0; at != by_prefix_.end() && i < at->second.size(); ++i) {
+        const uint64_t id = at->second[i];
+        if (id != one.client_id || !trackers_.at(id).options.no_loop) {
+          messages[{at->first, id}].insert(one.key);
+        }
+      }
+    }
+  }
+  for (const auto& [to, keys] : messages) {
+    queue(trackers_.at(to.second), std::vector<std::string>(keys.begin(), keys.end()));
+  }
+}
+
+void Tracking::forget(Readers::iterator at, uint64_t writer_id) {
+  bool keeps_writer = false;
+  for (const uint64_t id : at->second) {
+    const auto found = trackers_.find(id);
+    if (found == trackers_.end() || found->second.options.broadcasts) {
+      continue;
+    }
+    if (id == writer_id && found->second.options.no_loop) {
+      keeps_writer = true;  // it may have read the key behind its own write
+    } else {
+      queue(found->second, {at->first});
+    }
+  }
+  items_ -= at->second.size();
+  if (keeps_writer) {
+    at->second.assign(1, writer_id);
+    ++items_;
+    return;
+  }
+  weight_ -= weight_of(at->first);
+  counters_.tracked_keys -= weight_of(at->first);
+  readers_.erase(at);
+}
+
+void Tracking::forget_all() {
+  readers_ = Readers();
+  items_ = 0;
+  counters_.tracked_keys -= std::exchange(weight_, 0);
+}
+
+void Tracking::invalidate_all() {
+  forget_all();
+  drop_caches();
+}
+
+void Tracking::drop_caches() {
+  std::ranges::fill(last_changes_, ++changes_);
+  for (auto& [id, tracker] : trackers_) {
+    queue(tracker, {});
+  }
+}
+
+/// A worker may have more than its share while the node is within the bound.
+void Tracking::keep_within_bound(bool asks_others) {
+  const uint64_t most = hub_.settings().tracked_keys_max;
+  const auto is_over = [&] { return most != 0 && counters_.tracked_keys > most; };
+  while (is_over() && weight_ > most / hub_.settings().workers) {
+    const size_t bucket = hub_.random() % readers_.bucket_count();
+    const auto first = readers_.begin(bucket);
+    forget(first != readers_.end(bucket) ? readers_.find(first->first) : readers_.begin(), 0);
+  }
+  if (asks_others && std::exchange(weight_when_asked_, weight_) < weight_ && is_over()) {
+    hub_.service().run_at_hubs([](SessionHub& hub) { hub.tracking().keep_within_bound(false); });
+  }
+}
+
+// --- who is told ---
+
+void Tracking::queue(Tracker& tracker, std::vector<std::string> keys) {
+  if (tracker.waiting.empty()) {
+    tracker.waits_since_ms = hub_.service().mono_ms();
+  }
+  tracker.waiting_bytes += bytes_of(keys);
+  if (keys.empty() || tracker.waiting_bytes > kWaitingBytesMax) {
+    keys.clear();
+    tracker.waiting.clear();
+    tracker.waiting_bytes = 0;
+  }
+  tracker.waiting.push_back(
+      {std::move(keys), tracker.session->last_reply_about_keys(), hub_.service().mono_ms()});
+  waiting_.insert(tracker.session->info().id);
+}
+
+void Tracking::tell_waiting() {
+  std::erase_if(waiting_, [this](uint64_t id) {
+    Tracker& tracker = trackers_.at(id);
+    for (; !tracker.waiting.empty(); tracker.waiting.pop_front()) {
+      Tracker::Invalidation& next = tracker.waiting.front();
+      if (next.after_reply && tracker.session->owes_reply(*next.after_reply)) {
+        tell_ahead_if_late(tracker);
+        return false;
+      }
+      tracker.waits_since_ms = next.since_ms;
+      tracker.waiting_bytes -= bytes_of(next.keys);
+      tell(tracker, std::move(next.keys));
+    }
+    return true;
+  });
+}
+
+/// A slow reply must not keep the rest of the cache stale.
+void Tracking::tell_ahead_if_late(Tracker& tracker) {
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (now_ms > tracker.waits_since_ms + kWaitingMsMax) {
+    tracker.waits_since_ms = now_ms;
+    tell(tracker, {});
+  }
+}
+
+void Tracking::tell(Tracker& tracker, std::vector<std::string> keys) {
+  const uint64_t target = tracker.options.redirect;
+  if (target == 0) {
+    push_invalidation(*tracker.session, keys, /*is_target=*/false);
+  } else if (tracker.is_target_gone) {
+    tracker.was_told_so = true;
+    if (tracker.session->resp_version() == RespVersion::kResp3) {
+      tracker.session->push([target](ReplyWriter& writer) {
+        writer.push(2);
+        writer.bulk("tracking-redir-broken");
+        writer.integer(static_cast<int64_t>(target));
+      });
+    }
+  } else if (!tell_target(target, keys)) {
+    hub_.service().run_at_hubs([target, told = std::move(keys)](SessionHub& hub) {
+      hub.tracking().tell_target(target, told);
+    });
+  }
+}
+
+bool Tracking::tell_target(uint64_t client_id, const std::vector<std::string>& keys) {
+  const auto at = targets_.find(client_id);
+  if (at != targets_.end()) {
+    push_invalidation(*hub_.find(at->second), keys, /*is_target=*/true);
+  }
+  return at != targets_.end();
+}
+
+}  // namespace kindred

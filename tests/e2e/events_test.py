@@ -1,0 +1,108 @@
+"""Keyspace events: a listener at any node hears of each change once, whichever node made it."""
+
+import collections
+import itertools
+import time
+import unittest
+
+import redis
+from harness.cluster import Cluster
+from harness.pushes import PushClient
+from harness.wait import wait_until
+
+
+class EventsTest(unittest.TestCase):
+    def start(self, classes, directives=()):
+        self.cluster = self.enterContext(Cluster(3, {"workers": 2, "request-timeout-ms": 5000, **dict(directives)}))
+        self.clients = [redis.Redis(port=port) for port in self.cluster.ports]
+        self.clients[0].config_set("notify-keyspace-events", classes)
+        self.listeners = [self.listen(port) for port in self.cluster.ports]
+        self.marks = itertools.count()
+
+    def listen(self, port):
+        listener = PushClient(port)
+        self.addCleanup(listener.close)
+        listener.listen("__keyevent@*")
+        return listener
+
+    def heard(self, listeners, after_ms=300):
+        """Of each the (database, event, key) so far, up to the end of a key that lives so long."""
+        mark = f"mark:{next(self.marks)}"
+        self.clients[0].set(mark, "", px=after_ms)
+        return [[(int(channel[11:].partition("_")[0]), channel.partition(":")[2], key)
+                 for _, _, channel, key in listener.pushes_until(lambda push: push[2:] == ["__keyevent@0__:expired", mark])
+                 if not key.startswith("mark:")] for listener in listeners]
+
+    def write(self, clients, name):
+        """The events that it is to come to."""
+        events = []
+        for number, client in zip(range(90), itertools.cycle(clients)):
+            client.set(f"{name}:{number}", "v", px=400)
+            client.rpush(f"{name}:list:{number}", "a")
+            events += [(0, event, f"{name}:{number}") for event in ("set", "expire", "expired")]
+            events.append((0, "rpush", f"{name}:list:{number}"))
+        return events
+
+    def assert_each_heard(self, listeners, events):
+        for heard in self.heard(listeners, after_ms=1000):
+            self.assertCountEqual(heard, events)
+
+    def test_each_is_heard_once_at_each_node_while_one_is_killed_and_started(self):
+        self.start("EA")
+        self.assert_each_heard(self.listeners, self.write(self.clients, "before"))
+        events = self.write(self.clients[:2], "dying")  # many of these expire as the node goes
+        self.cluster.nodes[2].kill()
+        for client in self.clients[:2]:
+            wait_until(lambda: client.info("kindred")["members_up"] == 2, 20, "its death is noticed")
+        self.assert_each_heard(self.listeners[:2], events + self.write(self.clients[:2], "away"))
+        self.cluster.start()
+        wait_until(lambda: self.clients[2].config_get("notify-*") == {"notify-keyspace-events": "AE"}, 20,
+                   "it has the setting of the others")
+        self.listeners[2] = self.listen(self.cluster.ports[2])
+        self.assert_each_heard(self.listeners, self.write(self.clients, "back"))
+
+    def test_each_expiry_is_heard_once_while_partitions_move(self):
+        self.start("Ex")
+        with self.clients[0].pipeline(transaction=False) as pipeline:
+            for number in range(600):
+                pipeline.set(f"k:{number}", "v", px=200 + 10 * number)
+            pipeline.execute()
+        self.cluster.add_node().start()
+        for heard in self.heard(self.listeners, after_ms=7000):
+            self.assertCountEqual(heard, [(0, "expired", f"k:{number}") for number in range(600)])
+        self.assertEqual(self.clients[0].info("kindred")["members_up"], 4)
+
+    def test_a_key_that_nobody_touches_is_expired_within_a_second_and_not_deleted(self):
+        self.start("")
+        other = redis.Redis(port=self.cluster.ports[1], db=5)
+        other.hset("session", "user", "ada")
+        other.pexpire("session", 1500)
+        ends = time.monotonic() + 1.5
+        other.config_set("notify-keyspace-events", "Egx")
+        self.assertEqual(self.listeners[2].pushes_until(bool)[0][2:], ["__keyevent@5__:expired", "session"])
+        self.assertLess(time.monotonic() - ends, 1)
+        self.assertEqual(other.delete("session"), 0)
+        self.assertEqual(self.heard(self.listeners[:1]), [[(5, "expired", "session")]])
+
+    def test_new_keys_misses_transactions_and_scripts(self):
+        self.start("EAnm")
+        client = self.clients[1]
+        client.get("k")
+        client.set("k", 1)
+        client.pipeline().incr("k").sadd("{k}s", "a").sadd("{k}s", "a").execute()
+        client.eval("redis.call('SREM', KEYS[1], 'a')", 1, "{k}s")
+        self.assertEqual([event for _, event, _ in self.heard(self.listeners[2:])[0]],
+                         ["keymiss", "new", "set", "incrby", "new", "sadd", "srem", "del"])
+
+    def test_for_cluster_clients_the_nodes_parts_add_up(self):
+        self.start("EA", {"pubsub-scope": "node"})
+        events = collections.Counter((f"__keyevent@0__:{event}", key) for _, event, key in self.write(self.clients, "k"))
+        heard = collections.Counter()
+
+        def has_all():
+            heard.update(tuple(push[2:]) for listener in self.listeners for push in listener.pushes())
+            return heard >= events
+        wait_until(has_all, 20, "all events are heard")
+        self.assertEqual(heard, events)
+        self.assertEqual(self.clients[0].publish("__keyevent@", "to all"), 1)
+        self.assertEqual(self.listeners[2].pushes_until(bool)[0][3], "to all")

@@ -1,0 +1,13 @@
+// Any bytes as news of another node: what is read is read the same once it is written again.
+#include <cstdint>
+#include <cstdlib>
+
+#include "server/news/news_message.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const auto message = kindred::decode_news({reinterpret_cast<const char*>(data), size});
+  if (message && kindred::decode_news(kindred::encode_news(*message)) != message) {
+    std::abort();
+  }
+  return 0;
+}

@@ -1,0 +1,215 @@
+// Numbered databases, and keys that die by time, at three shards.
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/record/node_file.h"
+#include "protocol/record/saved_copy.h"
+#include "replication/membership/key_edits.h"
+#include "server/news/expiry_votes.h"
+#include "tests/unit/node/exchange_world.h"
+
+namespace kindred {
+
+namespace {
+
+using Names = std::vector<std::string>;
+
+class Databases : public testing::Test {
+ protected:
+  static std::string key_in(DatabaseId database, const std::string& name) {
+    return full_key(database, key_slot(name), name);
+  }
+  void send(const std::string& key, OpKind kind, Modification what, uint64_t lives_ms) {
+    Operation operation;
+    operation.kind = kind;
+    operation.modification = what;
+    operation.key = make_key(key, exchange_test::kPartitions);
+    operation.expire_at_ms = lives_ms != 0 ? world_.now.cluster_ms + lives_ms : 0;
+    world_.peer(1).shard().submit(++world_.tokens, operation, world_.now);
+  }
+  const Outcome& run(const std::string& key, OpKind kind, Modification what = Modification::kNone,
+                     uint64_t lives_ms = 0) {
+    send(key, kind, what, lives_ms);
+    world_.settle();
+    EXPECT_EQ(world_.peer(1).outcomes.at(world_.tokens).code, OutcomeCode::kOk);
+    return world_.peer(1).outcomes.at(world_.tokens);
+  }
+  void write(const std::string& key, uint64_t lives_ms = 0) {
+    run(key, OpKind::kSet, Modification::kNone, lives_ms);
+  }
+  bool has(const std::string& key) {
+    return run(key, OpKind::kRead).state.has_live_sibling(world_.now.cluster_ms);
+  }
+  void flush(DatabaseSet databases) {
+    ++world_.document.epoch;
+    flush_databases(databases, stamp_at_ms(++world_.now.cluster_ms), &world_.document);
+    world_.install(world_.document.flush_stamp);
+  }
+  uint64_t count(DatabaseId database) {
+    uint64_t keys = 0;
+    for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
+      keys += world_.peer(2).shard().copies().at(partition).count.of(database).live(
+          world_.now.cluster_ms);
+    }
+    return keys;
+  }
+
+  exchange_test::World world_{1, 3};
+};
+
+TEST_F(Databases, AFlushTakesItsOwnAlone) {
+  for (DatabaseId database = 0; database < 3; ++database) {
+    write(key_in(database, "k"));
+  }
+  flush(only_database(1));
+  EXPECT_EQ(std::vector({count(0), count(1), count(2)}), std::vector<uint64_t>({1, 0, 1}))
+      << "before the sweep";
+  flush(only_database(0));
+  write(key_in(1, "new"));
+  world_.pass_ms(1000);
+  EXPECT_EQ(std::vector({count(0), count(1), count(2)}), std::vector<uint64_t>({0, 1, 1}));
+  EXPECT_FALSE(has("k"));
+  EXPECT_FALSE(has(key_in(1, "k")));
+  EXPECT_TRUE(has(key_in(2, "k")));
+}
+
+TEST_F(Databases, TheirCountsAreSavedOverAStop) {
+  const std::string name(world_.key(1).key);
+  write(name);
+  write(key_in(7, name), 60'000);
+  world_.pass_ms(1000);
+  const SavedCopy saved = world_.peer(1).shard().saved_copy(exchange_test::kPartition).value();
+  EXPECT_EQ(saved.other_counts.at(7).expiring, 1U);
+  std::string bytes;
+  encode_saved_copy(1, 1, saved, &bytes);
+  SavedCopy read;
+  ASSERT_TRUE(decode_saved_copy(bytes, 1, 1, &read));
+  EXPECT_EQ(read, saved);
+}
+
+TEST_F(Databases, TheDocumentKeepsItsOlderFormatWhereThatSaysAll) {
+  ClusterDocument& document = world_.document;
+  const auto version = [&document] {
+    std::string bytes;
+    encode_cluster(document, &bytes);
+    ClusterDocument read;
+    EXPECT_EQ(decode_cluster(bytes, &read), ClusterBytes::kValid);
+    EXPECT_TRUE(read == document);
+    return bytes[8];
+  };
+  flush(only_database(3));
+  EXPECT_EQ(version(), 5);
+  flush(kAllDatabases);
+  EXPECT_EQ(version(), 4);
+  const ClusterDocument seen = document;
+  for (int tries = 0; tries < 2; ++tries) {
+    EXPECT_EQ(swap_databases(0, 3, seen, &document), "");
+    EXPECT_EQ(document.database_numbered(0), 3);
+  }
+  EXPECT_NE(swap_databases(0, 4, seen, &document), "");
+  ASSERT_EQ(begin_regrouping({{.pattern = "k*", .together = 2}}, 1, &document), "");
+  EXPECT_EQ(version(), 5);
+}
+
+TEST(FullKey, GivesEverySlotAndNeverNamesAnotherDatabasesKey) {
+  for (SlotIndex slot = 0; slot < kSlotCount; ++slot) {
+    ASSERT_EQ(key_slot(full_key(5, slot, "{tag}name")), slot);
+  }
+  const std::string other = full_key(5, 77, "name");
+  const std::string forged = full_key(0, key_slot(other), other);
+  EXPECT_EQ(database_of(forged), 0);
+  EXPECT_EQ(key_name(forged), other);
+}
+
+class Expiry : public Databases {
+ protected:
+  void watch() {
+    for (auto& peer : world_.peers) {
+      peer->shard().want_news(true, true, world_.now);
+    }
+  }
+  /// What a listener is told within so long.
+  Names told_within(uint64_t ms) {
+    Names told;
+    for (uint64_t passed = 0; passed < ms; passed += Shard::kExpiryLookMs) {
+      world_.now.cluster_ms += Shard::kExpiryLookMs;
+      world_.pass_ms(Shard::kExpiryLookMs);
+      for (NodeId id = 1; id <= 3; ++id) {
+        Shard& shard = world_.peer(id).shard();
+        shard.look_for_expired(world_.now);
+        for (const auto& one : std::exchange(shard.news().expired, {})) {
+          if (votes_.add(id, {0, one.key, one.at_ms, one.copies_needed}, world_.now.cluster_ms)) {
+            told.push_back(one.key);
+          }
+        }
+      }
+    }
+    return told;
+  }
+
+  ExpiryVotes votes_;
+};
+
+TEST_F(Expiry, IsToldOnceAlsoOfKeysFromBeforeTheWatch) {
+  write("before", 1000);
+  write("stays");
+  watch();
+  write("after", 2000);
+  write(key_in(1, "flushed"), 1000);
+  flush(only_database(1));
+  EXPECT_EQ(told_within(950), Names{});
+  EXPECT_EQ(told_within(250), Names{"before"});
+  EXPECT_EQ(told_within(3000), Names{"after"});
+}
+
+TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
+  watch();
+  write("k", 5000);
+  world_.is_cut = [](NodeId, NodeId to) { return to == 3; };
+  run("k", OpKind::kModify, Modification::kPersist);
+  EXPECT_EQ(told_within(6000), Names{});
+  world_.is_cut = nullptr;
+  world_.pass_ms(5000);
+  world_.peer(1).shard().start_anti_entropy(world_.now);
+  world_.pass_ms(1000);
+  EXPECT_EQ(world_.peer(3).shard().news().late, Names{"k"}) << "caches hear of it when it arrives";
+}
+
+TEST_F(Expiry, AKeyThatWasDeletedAtItsEndIsNotTold) {
+  watch();
+  write("k", 1000);
+  world_.now.cluster_ms += 990;
+  world_.observe = [this](NodeId, const Message& message) {
+    world_.now.cluster_ms += std::holds_alternative<LookedWrite>(message) ? 20 : 0;
+  };
+  EXPECT_TRUE(run("k", OpKind::kModify, Modification::kDelete).applied);
+  EXPECT_EQ(told_within(1000), Names{});
+}
+
+TEST_F(Expiry, OneThatIsWrittenAgainJustAfterItsEndIsTold) {
+  watch();
+  write("k", 1000);
+  world_.now.cluster_ms += 1001;
+  write("k");
+  EXPECT_EQ(told_within(1000), Names{"k"});
+}
+
+TEST(ExpiryIndexOfLittleRoom, KeepsTheSoonestAndSaysWhereTheRestBegins) {
+  ExpiryIndex index(1200);
+  index.turn(true);
+  for (uint64_t end = 100; end > 0; --end) {
+    index.note_change({.key = "k", .hash = end}, {}, {.live = true, .dies_at_ms = end}, 0);
+  }
+  EXPECT_FALSE(index.has_room());
+  const auto dead = index.take_dead(1000, 1000);
+  ASSERT_EQ(dead.size(), 10U);
+  EXPECT_EQ(dead.back().dies_at_ms, 10U);
+  EXPECT_EQ(index.horizon(), ExpiryIndex::Moment(11, 11));
+}
+
+}  // namespace
+
+}  // namespace kindred
