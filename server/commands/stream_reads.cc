@@ -50,7 +50,8 @@ class ReadStreams final : public Stages {
                                  .takes = false,
                                  .first_key = options_.first_key,
                                  .keys = options_.keys,
-                                 .timeout_ms = *options_.timeout_ms};
+                                 .timeout_ms = *options_.timeout_ms,
+                                 .checks = is_of_group()};
       wait_.emplace(
           terms, [this](Call& woken, Keys keys) { try_keys(woken, keys); },
           [](Call& late) { late.reply().null_array(); });
@@ -103,6 +104,11 @@ class ReadStreams final : public Stages {
   /// handed out, and from when on something is new; of "$" what it stands for.
   void try_keys(Call& call, Keys keys) {
     keys_.assign(keys.begin(), keys.end());
+    only_checks_ = keys.empty();
+    if (only_checks_) {
+      keys_.resize(options_.keys);
+      std::iota(keys_.begin(), keys_.end(), 0);
+    }
     answers_.assign(options_.keys, Outcome{});
     told_bytes_ = 0;
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
@@ -150,6 +156,9 @@ class ReadStreams final : public Stages {
           if (what == What::kReadGroup && has_handed_out(outcomes)) {
             leave_out_failed(&outcomes);
           }
+          if (has_lost_a_stream(outcomes)) {
+            return answered.error("UNBLOCKED the stream key no longer exists");
+          }
           if (passes_over(outcomes)) {
             return wait_->found_nothing(answered);
           }
@@ -163,6 +172,8 @@ class ReadStreams final : public Stages {
           }
           if (end < keys_.size()) {
             ask_from(answered, end, what);
+          } else if (only_checks_) {
+            wait_->found_nothing(answered);
           } else if (what == What::kExistence) {
             ask_from(answered, 0, this->what());
           } else {
@@ -188,6 +199,15 @@ class ReadStreams final : public Stages {
     }
   }
 
+  bool has_lost_a_stream(const std::vector<Outcome>& outcomes) const {
+    return is_of_group() && wait_ && wait_->has_waited() &&
+           std::ranges::any_of(outcomes, [](const Outcome& outcome) {
+             return outcome.code == OutcomeCode::kWrongType ||
+                    (outcome.code == OutcomeCode::kOk &&
+                     outcome.integer == static_cast<int64_t>(StreamFlaw::kNoKey));
+           });
+  }
+
   bool passes_over(const std::vector<Outcome>& outcomes) {
     return wait_ && std::any_of(outcomes.begin(), outcomes.end(), [this](const Outcome& outcome) {
              return outcome.code != OutcomeCode::kOk && wait_->passes_over(outcome);
@@ -197,7 +217,7 @@ class ReadStreams final : public Stages {
   void take_looks(const std::vector<Outcome>& outcomes, size_t first) {
     for (size_t i = 0; i < outcomes.size(); ++i) {
       const uint32_t key = keys_[first + i];
-      if (wait_) {
+      if (wait_ && !only_checks_) {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
       if (!is_of_group() && !ids_[key]) {
@@ -267,6 +287,8 @@ class ReadStreams final : public Stages {
   static constexpr size_t kToldBytesMax = size_t{512} << 20;
   size_t told_bytes_ = 0;  // by the answers
   std::optional<KeyWait> wait_;
+  bool only_checks_ =
+      false;  // that streams and groups are still there: nobody is woken when they go
 };
 
 /// BLOCK's argument. Nothing where the error is written.

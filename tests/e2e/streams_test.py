@@ -56,6 +56,16 @@ class StreamsTest(unittest.TestCase):
         cluster.start()
         return cluster
 
+    def test_a_consumer_stops_waiting_for_what_is_gone(self):
+        client = redis.Redis(port=self.start(1).ports[0], socket_timeout=20)
+        for command, error in (("DEL jobs", "no longer exists"), ("XGROUP DESTROY jobs mail", "NOGROUP")):
+            client.xgroup_create("jobs", "mail", mkstream=True)
+            consumer = client.connection_pool.get_connection("XREADGROUP")
+            consumer.send_command("XREADGROUP", "GROUP", "mail", "one", "BLOCK", 0, "STREAMS", "jobs", ">")
+            wait_until(lambda: client.info("clients")["blocked_clients"] == 1, 10, "it waits")
+            client.execute_command(*command.split())
+            self.assertRaisesRegex(redis.ResponseError, error, consumer.read_response)
+
     def add(self, port, number, told):
         """False where it is not acknowledged; it may be there all the same."""
         client = redis.Redis(port=port, decode_responses=True, socket_timeout=5)
