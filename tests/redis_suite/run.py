@@ -1,9 +1,8 @@
 """Redis's own tests against one node: tests/redis_suite/run.py CHECKOUT [UNIT ...]
 
 CHECKOUT is a source tree of Redis 7.0.15, which is not kept here; it need not be built. Prints for each
-unit how many tests passed, how many pass on Redis itself in the same way, and which did not; a test
-that fails on a type that is not there yet, or is explained below, counts as explained. Exit code 0:
-nothing else failed."""
+unit how many tests passed, how many pass on Redis itself in the same way, and which did not; exit code
+0 says that each of those is explained below."""
 
 import os
 import pathlib
@@ -21,34 +20,35 @@ from harness.cluster import Cluster  # noqa: E402
 
 TAGS = ("-needs:debug -needs:repl -needs:save -needs:config-maxmemory -needs:config-resetstat "
         "-needs:pfdebug -needs:reset")
-NOT_TRIED = "/SWAPDB"  # there is one database
 BASE_PORT = 25000
 UNIT_TIMEOUT_S = 120
-NOT_THERE_YET = "not there yet"
 # How Redis lays out small values is of no concern here; the tests set it all the time.
 ENCODING_SETTING = re.compile(r"\b(?:r config set|config_set) "
                               r"(?:(?:hash|set|list|zset|stream-node)-max-\S+|list-compress-depth) \S+"
                               r"|\"(?:hash|set|list|zset|stream-node)-max-\S+\" \S+")
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
-# Why a test that needs no other type fails, by unit and the start of its name; the page "What differs
+# Why a test fails, by unit and the start of its name; the page "What differs
 # from Redis" says the same.
 NO_DATASET_COUNTER = "there is no counter of changes since the last save"
-NO_BUSY = "a slow script stops nobody, so there is no BUSY"
+NO_BUSY = "a slow script is only in the way of its own keys' partition"
 NO_MAXMEMORY = "there is no maxmemory to set"
-NO_TYPES = "a type that is not there yet"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
 WOKEN_AT_ONCE = "clients that get something at once ask at once: who gets which of it is open"
+HUNDREDS = "~ trims whole hundreds"
 BUFFERS = "buffers of connections are kept and told in another way"
 EXPLAINED = {
     "unit/bitops": {"SETBIT/BITFIELD only increase dirty": NO_DATASET_COUNTER},
-    "unit/keyspace": {"COPY basic usage for skiplist": NO_TYPES,
-                      "COPY basic usage for hashtable": NO_TYPES,
-                      "Regression for pattern matching very long nested loops":
+    "unit/keyspace": {"Regression for pattern matching very long nested loops":
                           "Redis gives up on the pattern, here it finds what it should"},
     "unit/type/zset": {"BZMPOP with multiple blocked clients": WOKEN_AT_ONCE},
     "unit/type/hash": {"Hash ziplist of various": "fails on Redis too: it sets how hashes are laid out"},
+    "unit/type/list": {"BLMPOP with multiple blocked clients": WOKEN_AT_ONCE,
+                       "Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
+    "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
+                         "XTRIM with LIMIT delete": HUNDREDS},
+    "unit/type/stream-cgroups": {"Blocking XREADGROUP: ": "it deletes the key before the consumer waits"},
     "unit/querybuf": {"query buffer": BUFFERS},
     "unit/multi": {
         "EXEC and script": NO_BUSY,
@@ -57,22 +57,17 @@ EXPLAINED = {
         "MULTI with config error": NO_MAXMEMORY,
         "just EXEC and script": NO_BUSY,
     },
-    "unit/pubsub": {"timed out": "nobody is told of what expires, and the tests wait for it"},
+    "unit/tracking": {"Tracking invalidation message of eviction": NO_MAXMEMORY},
     "unit/acl": {
         "ACLs can block all DEBUG": NO_DEBUG,
         "ACLs set can include": "rules are listed as they were given",
         "Executing test client": OWN_SERVER,
     },
-    "unit/functions": {
-        "FUNCTION - test function kill": NO_BUSY,
-        "FUNCTION - test script kill": NO_BUSY,
-        "FUNCTION - function stats": "it tells of what the tests above left running",
-        "FUNCTION - test function stats": "it tells of what the tests above left running",
-    },
     "unit/scripting": {
         "CLUSTER RESET": "there is no CLUSTER RESET",
-        "Timedout": NO_BUSY,
+        "EVAL does not leak": "used_memory_lua is that of all workers, with their garbage",
         "not enough good replicas": "'write-quorum' says how many nodes a write needs",
+        "Consistent eval error": NO_MAXMEMORY,
         "reject script": NO_MAXMEMORY,
     },
     "unit/auth": {
@@ -81,7 +76,6 @@ EXPLAINED = {
     },
     "integration/redis-benchmark": {
         "benchmark: connecting using URI with authentication": "directives are Kindred's own",
-        "benchmark: full test suite": NO_TYPES,
     },
     "unit/introspection": {
         "CLIENT": BUFFERS,
@@ -89,13 +83,18 @@ EXPLAINED = {
     },
 }
 # The tests of each unit, and how many of them pass on redis-server 7.0.15 run in this way.
-UNITS = {"unit/type/string": 75, "unit/type/incr": 23, "unit/type/hash": 70,
-         "unit/type/list": 126, "unit/type/set": 95, "unit/type/zset": 262, "unit/type/stream": 0,
-         "unit/type/stream-cgroups": 0, "unit/sort": 18, "unit/bitops": 45, "unit/expire": 58,
-         "unit/keyspace": 41, "unit/scan": 17, "unit/protocol": 19, "unit/querybuf": 2,
-         "unit/multi": 31, "unit/pubsub": 29, "unit/introspection": 27, "unit/acl": 71,
-         "unit/auth": 8, "unit/functions": 87, "unit/scripting": 185, "integration/redis-cli": 28,
-         "integration/redis-benchmark": 9}
+UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/type/incr": 23,
+         "unit/type/hash": 70, "unit/type/list": 220, "unit/type/set": 95, "unit/type/zset": 308,
+         "unit/type/stream": 61, "unit/type/stream-cgroups": 48, "unit/sort": 52, "unit/bitops": 45,
+         "unit/expire": 58, "unit/keyspace": 52, "unit/scan": 17, "unit/protocol": 19,
+         "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 29, "unit/introspection": 27,
+         "unit/acl": 71, "unit/auth": 8, "unit/functions": 86, "unit/scripting": 186,
+         "integration/redis-cli": 28, "integration/redis-benchmark": 9}
+# Misses that would hold up the tests behind them.
+LEFT_OUT = "/" + "|".join((
+    "^Timedout (read-only|script does not)",  # NO_BUSY
+    "^FUNCTION - test (function|script) kill($| not working)",  # NO_BUSY
+))
 # Marked as not for servers that run already, although most of their tests are.
 INTERNAL_UNITS = ("unit/acl", "unit/auth", "integration/redis-benchmark")
 
@@ -119,9 +118,8 @@ def prepared(checkout, folder):
 def run_unit(checkout, port, unit):
     """What Redis's runner prints about one unit."""
     command = ["./runtest", "--host", "127.0.0.1", "--port", str(port), "--baseport",
-               str(BASE_PORT), "--cluster-mode", "--durable", "--ignore-encoding",
-               "--ignore-digest", "--tags", TAGS, "--skiptest", NOT_TRIED,
-               "--single", unit]
+               str(BASE_PORT), "--durable", "--ignore-encoding",
+               "--ignore-digest", "--tags", TAGS, "--skiptest", LEFT_OUT, "--single", unit]
     # A group of their own: the script's tclsh and its clients outlive it, and keep the port.
     runner = subprocess.Popen(command, cwd=checkout, stdin=subprocess.DEVNULL, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
@@ -144,9 +142,7 @@ def misses_of(output):
             yield found.group(1), part
 
 
-def explanation(unit, name, said):
-    if NOT_THERE_YET in said:
-        return NO_TYPES
+def explanation(unit, name):
     for start, reason in EXPLAINED.get(unit, {}).items():
         if name.startswith(start):
             return reason
@@ -165,9 +161,9 @@ def run_and_explain(checkout, unit):
         misses.append(("did not run", output))
         print(output[-1000:])
     for name, said in misses:
-        reason = explanation(unit, name, said)
+        reason = explanation(unit, name)
         unexplained += reason is None
-        print(f"    {name}: {reason or 'UNEXPLAINED'}", flush=True)
+        print(f"    {name}: {reason}" if reason else f"    UNEXPLAINED {said[:400].strip()}", flush=True)
     return unexplained
 
 
