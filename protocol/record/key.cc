@@ -66,6 +66,19 @@ StoredKeyRange range_of(NodeId hint_for, uint32_t partition, const KeyPartitions
           position_bound(hint_for, static_cast<uint16_t>(slots.last + 1), 0)};
 }
 
+[[gnu::noinline]] void encode_any_key(const KeyRef& key, std::string* out) {
+  const bool is_long = key.key.size() >= kLongLength;
+  out->resize(position_bytes(key.hint_for) + (is_long ? 5 : 1) + key.key.size());
+  char* to = store_position(out->data(), key.hint_for, key.slot, key.hash);
+  if (is_long) {
+    *to++ = static_cast<char>(kLongLength);
+    to = store_be32(to, static_cast<uint32_t>(key.key.size()));
+  } else {
+    *to++ = static_cast<char>(key.key.size());
+  }
+  store_bytes(to, key.key);
+}
+
 bool decode_round_mark(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
   ByteReader reader(stored.substr(1));
   const uint16_t slot = __builtin_bswap16(reader.u16());
@@ -91,7 +104,7 @@ KeyRef make_key(std::string_view key, const KeyPartitions& partitions) {
 
 void encode_stored_key(const KeyRef& key, std::string* out) {
   if (key.hint_for == 0 && key.key.size() < kLongLength) [[likely]] {
-    // As below, in a straight line: each request does it for each look into the engine.
+    // The same in a straight line: each request does it for each look into the engine.
     if (const size_t size = kPositionBytes + 1 + key.key.size(); out->size() != size) {
       out->resize(size);
     }
@@ -102,16 +115,7 @@ void encode_stored_key(const KeyRef& key, std::string* out) {
     store_bytes(to + kPositionBytes + 1, key.key);
     return;
   }
-  const bool is_long = key.key.size() >= kLongLength;
-  out->resize(position_bytes(key.hint_for) + (is_long ? 5 : 1) + key.key.size());
-  char* to = store_position(out->data(), key.hint_for, key.slot, key.hash);
-  if (is_long) {
-    *to++ = static_cast<char>(kLongLength);
-    to = store_be32(to, static_cast<uint32_t>(key.key.size()));
-  } else {
-    *to++ = static_cast<char>(key.key.size());
-  }
-  store_bytes(to, key.key);
+  encode_any_key(key, out);
 }
 
 bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {

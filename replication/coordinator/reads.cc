@@ -124,8 +124,9 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
     return parts_.placing.leave(op, now);
   }
-  if (op.kind == OpKind::kRead && op.home == 0 &&
-      core_.keep_if_large(op.key.ref(), state) != nullptr && begin_on_large(op, now)) [[unlikely]] {
+  if (state.siblings.size() >= core_.config.large_elements_min && op.kind == OpKind::kRead &&
+      op.home == 0 && core_.keep_if_large(op.key.ref(), state) != nullptr &&
+      begin_on_large(op, now)) [[unlikely]] {
     return;
   }
   ReadState& read = op.read;

@@ -49,6 +49,10 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
+  if (op.turn == nullptr) [[likely]] {
+    table_.free(op);
+    return answer(origin, std::move(outcome));
+  }
   const auto turn = std::move(op.turn);
   table_.free(op);
   answer(origin, turn.get(), std::move(outcome));

@@ -56,7 +56,9 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
 
 void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
   if (!message.whole_state) {
-    core_.keep_if_large(message.key, state);  // or each read would load all of it
+    if (state.siblings.size() >= core_.config.large_elements_min) [[unlikely]] {
+      core_.keep_if_large(message.key, state);  // or each read would load all of it
+    }
     return tell_digest(from, message, digest(state));
   }
   FetchReply reply = begin_reply(message);
