@@ -234,6 +234,7 @@ class Session {
   size_t pending_output_bytes() const { return writer_.size() - sent_bytes_; }
   /// Ends a connection whose client takes too little of what it is told.
   void check_output_limit();
+  [[gnu::noinline]] void enforce_output_limit();
   /// CLIENT NO-EVICT: whether it may be let go where all clients' buffers are too large.
   void set_evictable(bool evictable) { evictable_ = evictable; }
   bool evictable() const { return evictable_; }

@@ -47,6 +47,11 @@ void Session::check_output_limit() {
   if (is_unlimited && authenticated_ && !monitors_ && listened_ == nullptr) {
     return;  // as nearly always, and asked for each reply
   }
+  enforce_output_limit();
+}
+
+void Session::enforce_output_limit() {
+  const SessionSettings& settings = hub_.settings();
   const size_t unread = pending_output_bytes() + early_bytes_ + pushed_.size();
   if (!authenticated_ && login_needed()) {
     const size_t all = unread + undelivered_bytes_;

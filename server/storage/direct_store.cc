@@ -12,7 +12,7 @@ LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
     case plugins::TryGet::kFound:
       return decode_record(key, pinned_.view(), state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
     case plugins::TryGet::kNotFound:
-      *state = State();
+      state->clear();
       return LoadStatus::kLoaded;
     case plugins::TryGet::kWouldBlock:
       break;

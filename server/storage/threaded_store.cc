@@ -44,7 +44,7 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
     case plugins::TryGet::kFound:
       return read_record(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
-      *state = State();
+      state->clear();
       return LoadStatus::kLoaded;
     case plugins::TryGet::kWouldBlock:
       break;
