@@ -44,6 +44,9 @@
   X(closing_not_awaited, "keys are carried while requests are under way at their old places")     \
   X(key_not_carried_first, "a request goes to a new place that its key has not reached")          \
   X(carried_from_one_copy, "a key is carried as one of its copies has it")                        \
+  X(actor_kept_for_carried_keys, "a write covers a carried version that it has not seen")         \
+  X(walk_forgets_the_old_quorum, "a key that was written with a smaller W is not carried")        \
+  X(slow_expiry_search_untold, "caches keep keys that died before the search found them")         \
   X(change_without_its_basis, "a copy takes a change for all that its writer did before")         \
   X(end_moved_too_late, "an EXPIRE is acknowledged whose W came after the old end")               \
   X(write_quorum_one_short, "a write answers one acknowledgement early")                          \

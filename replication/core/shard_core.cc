@@ -67,9 +67,10 @@ void ShardCore::set_config(const ShardConfig& fresh) {
 
 void ShardCore::refresh_quorum() {
   quorum_of_any_ = config.quorum;
-  quorum_of_any_.write =
-      std::min(write_range(cluster_->keyspaces, config.quorum.write).least,
-               write_range(cluster_->regrouping.other, config.quorum.write).least);
+  quorum_of_any_.write = write_range(cluster_->keyspaces, config.quorum.write).least;
+  if (!KINDRED_BUG(walk_forgets_the_old_quorum)) {
+    quorum_of_any_.write = write_range(cluster_->regrouping.other, quorum_of_any_.write).least;
+  }
   if (KINDRED_BUG(keyspace_write_quorum_forgotten)) {
     quorum_of_any_.write = config.quorum.write;
   }

@@ -69,7 +69,7 @@ void ExpiryWatch::look(Now now) {
   if (!partitions_.empty() &&
       now.cluster_ms > std::max(from_.first, told_behind_ms_) + kBehindMsMax) {
     told_behind_ms_ = now.cluster_ms;
-    core_.news.misses_expired = true;
+    core_.news.misses_expired = !KINDRED_BUG(slow_expiry_search_untold);
   }
   read(now);
 }

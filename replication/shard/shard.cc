@@ -150,7 +150,8 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
     } else if (!arrives && before == CopyState::kArriving) {
       copy.state = CopyState::kFilling;  // the document came on before this copy was whole
     }
-    if (is_new_step && cluster.regrouping.phase == Regrouping::Phase::kCarrying) {
+    if (is_new_step && cluster.regrouping.phase == Regrouping::Phase::kCarrying &&
+        !KINDRED_BUG(actor_kept_for_carried_keys)) {
       // A carried key may bring dots of this copy. A new write must not cover them unseen.
       copy.actor = successor_of(copy.actor);
     }

@@ -43,6 +43,13 @@ class TrackingTest(unittest.TestCase):
             change()
             cache.pushes_until(ALL.__eq__)
 
+    def test_a_write_at_its_node_is_told_before_any_later_reply(self):
+        cache, writers = self.connect("ON", "BCAST"), [self.connect() for _ in range(4)]
+        for number in range(1000):
+            writers[number % 4].ask("SET", f"k{number}", 1)
+            told = cache.pushes()
+            self.assertTrue(any(keys is None or f"k{number}" in keys for _, keys in told), number)
+
     def test_a_death_by_time_invalidates(self):
         self.writer.set("k", "v", px=1500)
         cache = self.connect("ON")

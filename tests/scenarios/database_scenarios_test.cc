@@ -9,6 +9,7 @@
 #include "protocol/record/saved_copy.h"
 #include "replication/membership/key_edits.h"
 #include "server/news/expiry_votes.h"
+#include "server/routing/key_layout.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred {
@@ -124,6 +125,77 @@ TEST(FullKey, GivesEverySlotAndNeverNamesAnotherDatabasesKey) {
   EXPECT_EQ(key_name(forged), other);
 }
 
+class Carrying : public Databases {
+ protected:
+  static KeyRef ref(const std::string& key) { return make_key(key, exchange_test::kPartitions); }
+  const Outcome& run_at(NodeId node, const std::string& key, Operation operation) {
+    operation.key = ref(key);
+    world_.peer(node).shard().submit(++world_.tokens, operation, world_.now);
+    world_.deliver_all();
+    EXPECT_EQ(world_.peer(node).outcomes.at(world_.tokens).code, OutcomeCode::kOk);
+    return world_.peer(node).outcomes.at(world_.tokens);
+  }
+  static Operation put(std::string_view value, Modification what = Modification::kNone) {
+    Operation operation;
+    operation.kind = OpKind::kPut;
+    operation.modification = what;
+    operation.value = Value::borrowed(value);
+    return operation;
+  }
+  State state_of(const std::string& key) {
+    Operation read;
+    read.flags = op_flag::kWantState;
+    return run_at(2, key, read).state;
+  }
+  void begin() {
+    ClusterDocument& document = world_.document;
+    ++document.epoch;
+    ASSERT_EQ(begin_regrouping({{.pattern = "k*", .together = 0}}, 1, &document), "");
+    ASSERT_EQ(begin_carrying(document.epoch++, &document), "");
+    world_.install(document.flush_stamp);
+  }
+};
+
+TEST_F(Carrying, AWriteCoversNoCarriedVersionUnseen) {
+  std::string name = "k";  // both of its places are to be in one partition
+  while (ref(name).partition != ref("k*").partition) {
+    name += "x";
+  }
+  run_at(3, name, put("old"));
+  begin();
+  const std::string moved = KeyLayout(world_.document).full_key(0, name);
+  ASSERT_NE(moved, name);
+  std::string record;
+  encode_record(ref(moved), state_of(name), &record);
+  world_.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 3; };
+  run_at(1, moved, put(record, Modification::kCarry));
+  run_at(3, moved, put("new"));
+  EXPECT_EQ(state_of(moved).siblings.size(), 2U);
+}
+
+TEST_F(Carrying, TheWalkMeetsWritesOfTheOldQuorum) {
+  world_.document.keyspaces = {{.pattern = "k*", .write = 1}};
+  ++world_.document.epoch;
+  world_.install(world_.document.flush_stamp);
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return std::holds_alternative<Replicate>(message);
+  };
+  run_at(2, "k2", put("v"));
+  run_at(3, "k3", put("v"));
+  begin();
+  size_t found = 0;
+  ScanRequest request{.cursor = 0, .count = 100};
+  do {
+    world_.peer(1).shard().submit_scan(++world_.tokens, request, world_.now);
+    world_.deliver_all();
+    const ScanPage& page = world_.peer(1).pages.at(world_.tokens);
+    ASSERT_TRUE(page.ok);
+    found += page.keys.size();
+    request.cursor = page.cursor;
+  } while (request.cursor != 0);
+  EXPECT_EQ(found, 2U);
+}
+
 class Expiry : public Databases {
  protected:
   void watch() {
@@ -163,6 +235,19 @@ TEST_F(Expiry, IsToldOnceAlsoOfKeysFromBeforeTheWatch) {
   EXPECT_EQ(told_within(950), Names{});
   EXPECT_EQ(told_within(250), Names{"before"});
   EXPECT_EQ(told_within(3000), Names{"after"});
+}
+
+TEST_F(Expiry, ASearchThatIsBehindSaysSo) {
+  write("k", 200);
+  watch();
+  Shard& shard = world_.peer(1).shard();
+  shard.look_for_expired(world_.now);
+  EXPECT_FALSE(shard.news().misses_expired);
+  world_.now.cluster_ms += 1500;  // and the engine has not answered
+  shard.look_for_expired(world_.now);
+  EXPECT_TRUE(std::exchange(shard.news().misses_expired, false));
+  EXPECT_EQ(told_within(3000), Names{"k"});
+  EXPECT_FALSE(shard.news().misses_expired);
 }
 
 TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
