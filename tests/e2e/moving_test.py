@@ -258,11 +258,11 @@ class MovingTest(unittest.TestCase):
 
     def test_what_is_too_large_is_named_and_the_rest_moved(self):
         self.redis.sadd("large\n", *range(ELEMENTS_MAX + 1))
-        self.redis.sadd("many", *range(40_000))
+        self.redis.sadd("most", *range(ELEMENTS_MAX))
         code, _, said = self.transfer("import", self.saved_file(), f"127.0.0.1:{self.port}")
         self.assertEqual(code, 1)
         self.assertIn(r"failed: large\x0a: ERR the key would have more than 1048576 elements", said)
-        self.assertEqual(self.node.scard("many"), 40_000)
+        self.assertEqual(self.node.scard("most"), ELEMENTS_MAX)
 
     def test_a_damaged_file_is_told_before_anything_is_moved(self):
         fill(self.redis, 700)

@@ -48,7 +48,6 @@ EXPLAINED = {
                        "Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
-    "unit/type/stream-cgroups": {"Blocking XREADGROUP: ": "it deletes the key before the consumer waits"},
     "unit/querybuf": {"query buffer": BUFFERS},
     "unit/multi": {
         "EXEC and script": NO_BUSY,
