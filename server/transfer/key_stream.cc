@@ -81,13 +81,16 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
   return true;
 }
 
-/// Proxies and the nodes of a Redis Cluster have database 0 alone, and some know no SELECT.
-bool go_to(Connection& source, uint64_t database, uint64_t* chosen) {
+/// Why not; empty where it is chosen.
+std::string go_to(Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
     const Reply reply = source.ask({"SELECT", std::to_string(database)});
-    *chosen = reply != nullptr && reply->type != REDIS_REPLY_ERROR ? database : *chosen;
+    if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
+      return reply == nullptr ? "the connection broke" : std::string(text_of(*reply));
+    }
+    *chosen = database;
   }
-  return database == *chosen;
+  return {};
 }
 
 }  // namespace
@@ -112,14 +115,19 @@ Holdings holdings_of(Connection& source, const Selection& selection) {
   Holdings holdings;
   uint64_t chosen = 0;
   for (uint64_t database = selection.database.value_or(0);
-       database <= selection.database.value_or(kLastDatabase) && go_to(source, database, &chosen);
-       ++database) {
+       database <= selection.database.value_or(kLastDatabase); ++database) {
+    if (const std::string error = go_to(source, database, &chosen); !error.empty()) {
+      // ERR: there are no more, or it knows no SELECT. Any other refusal is told when it is read.
+      if (!error.starts_with("ERR")) {
+        holdings.databases.push_back(database);
+      }
+      break;
+    }
     const Reply size = source.ask({"DBSIZE"});
     const bool is_told = size != nullptr && size->type == REDIS_REPLY_INTEGER;
-    if (!is_told || size->integer > 0 || database == 0) {
-      holdings.databases.push_back(database);
-      holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
-    }
+    // Also where it says 0: a node that counts its keys anew tells too few.
+    holdings.databases.push_back(database);
+    holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
   }
   go_to(source, 0, &chosen);
   if (selection.database) {
@@ -133,14 +141,18 @@ bool read_keys(Connection& source, const Selection& selection, const Holdings& h
                const std::function<bool()>& some_done) {
   uint64_t chosen = 0;
   for (const uint64_t database : holdings.databases) {
-    if (!go_to(source, database, &chosen)) {
-      progress.failed("SELECT", "there is no database " + std::to_string(database));
+    if (const std::string error = go_to(source, database, &chosen); !error.empty()) {
+      progress.failed("database " + std::to_string(database), error);
       return false;
     }
-    if (selection.to_database.value_or(database) != 0) {
-      take(selection.select_for(database));
-    }
-    if (!read_database(source, selection.pattern, progress, take, some_done)) {
+    bool needs_select = selection.to_database.value_or(database) != 0;
+    const auto take_key = [&](Command restore) {
+      if (std::exchange(needs_select, false)) {
+        take(selection.select_for(database));
+      }
+      take(std::move(restore));
+    };
+    if (!read_database(source, selection.pattern, progress, take_key, some_done)) {
       return false;
     }
   }

@@ -29,8 +29,8 @@ struct Selection {
 
 /// What a running server holds of a selection's databases.
 struct Holdings {
-  std::vector<uint64_t> databases;  // but for those that are empty
-  uint64_t keys = 0;                // as far as it says
+  std::vector<uint64_t> databases;
+  uint64_t keys = 0;  // as far as it says
 };
 [[nodiscard]] Holdings holdings_of(Connection& source, const Selection& selection);
 

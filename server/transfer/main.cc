@@ -147,8 +147,19 @@ bool import(const Arguments& arguments, Connection& target) {
   std::FILE* file = opened != nullptr ? opened.get() : stdin;
   const int first = std::fgetc(file);
   std::ungetc(first, file);
-  return first == 'R' || first == 'V' ? import_rdb(file, arguments.file, arguments.import, target)
-                                      : import_keys(file, target);
+  if (first == 'R' || first == 'V') {
+    return import_rdb(file, arguments.file, arguments.import, target);
+  }
+  const Selection& keys = arguments.import.keys;
+  if (keys.database || keys.to_database || keys.pattern != "*" ||
+      !arguments.import.prefix.empty()) {
+    std::fputs(
+        "kindred-transfer: commands are imported as they are; give --match, --database and "
+        "--to-database to the export, and --prefix only with an RDB file\n",
+        stderr);
+    return false;
+  }
+  return import_keys(file, target);
 }
 
 int fail(const std::string& error) {

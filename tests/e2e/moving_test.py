@@ -213,6 +213,17 @@ class MovingTest(unittest.TestCase):
         for port in (self.port, self.redis_port):
             self.assertEqual(tuple(int(redis.Redis(port=port, db=number).get("k")) for number in numbers), numbers)
 
+    def test_no_database_is_passed_over_or_written_by_mistake(self):
+        ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
+        self.redis.set("k", "v")
+        code, _, said = self.transfer("import", ours, "--to-database", 5, stdin=self.transfer("export", theirs)[1])
+        self.assertEqual((code, self.node.exists("k")), (1, 0), said)
+        self.redis.execute_command("ACL", "SETUSER", "default", "-select")
+        code, _, said = self.transfer("copy", theirs, ours)
+        self.assertEqual(code, 1)
+        self.assertIn("NOPERM", said)
+        self.assertEqual(self.transfer("copy", theirs, ours, "--database", 0)[0], 0)
+
     def test_what_fails_is_told(self):
         place = f"127.0.0.1:{self.port}"
         code, _, said = self.transfer("import", place, stdin=b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n")
