@@ -2,6 +2,7 @@
 // at here for what this node can't do.
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -113,8 +114,11 @@ void Node::carry_all(std::function<void(bool ok, uint64_t keys)> done) {
 
 void Node::swap_databases(Asker asker, uint8_t one, uint8_t other) {
   edit_document(
-      [one, other, seen = document_](ClusterDocument* next) {
-        return kindred::swap_databases(one, other, *seen, next);
+      [one, other,
+       seen = std::make_shared<std::optional<ClusterDocument>>()](ClusterDocument* next) {
+        // Only when it is tried again may a swap that it finds be its own.
+        const ClusterDocument& first = *seen ? **seen : seen->emplace(*next);
+        return kindred::swap_databases(one, other, first, next);
       },
       [this, asker](std::string_view error, uint64_t epoch) {
         if (!error.empty()) {

@@ -22,6 +22,14 @@ class DatabasesTest(unittest.TestCase):
         for database in range(16):
             self.assertEqual(self.client(database % 3, database).dbsize(), sizes.get(database, 0))
 
+    def test_two_swaps_at_once_are_both_made(self):
+        client = self.client(0, 0)
+        client.set("k", "v")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for _ in range(10):
+                list(pool.map(client.swapdb, (0, 0), (1, 1)))
+                self.assertEqual(client.get("k"), "v")
+
     def test_each_has_its_own_keys_over_flushes_and_restarts(self):
         for database in (0, 1, 15):
             self.client(0, database).mset({f"k{number}": database for number in range(10 + database)})
