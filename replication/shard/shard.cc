@@ -305,6 +305,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
     core_.filter(key, before);
     core_.filter(key, after);
     core_.copies.note_change(key, live_mark(before), live_mark(after), now.cluster_ms);
+    core_.expiries.note_change(key, live_mark(before), live_mark(after), now.cluster_ms);
   }
 }
 

@@ -10,7 +10,6 @@ namespace {
 void add_keys(LiveCount& count, uint8_t number, uint64_t now_ms, WorkerFigures* figures) {
   figures->databases[number].add(
       {count.live(now_ms), count.expiring(now_ms), count.time_left_ms(now_ms)});
-  figures->expired_keys += count.expired(now_ms);
   for (size_t i = 0; i < figures->by_siblings.size(); ++i) {
     figures->by_siblings[i] += count.by_siblings()[i];
     figures->by_clock[i] += count.by_clock()[i];
@@ -53,6 +52,10 @@ WorkerFigures Worker::figures() {
   figures.whole_copies = copies.count(CopyState::kWhole);
   for (uint32_t partition = 0; partition < copies.size(); ++partition) {
     Copy& copy = copies.at(static_cast<uint16_t>(partition));
+    // Also of copies that have gone: a counter must not fall.
+    copy.count.for_each([&](DatabaseId, LiveCount& count) {
+      figures.expired_keys += count.expired(now_.cluster_ms);
+    });
     if (copy.state != CopyState::kNone) {
       copy.count.for_each([&](DatabaseId id, LiveCount& count) {
         add_keys(count, view_->document->database(id).number, now_.cluster_ms, &figures);

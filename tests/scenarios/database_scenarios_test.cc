@@ -250,6 +250,18 @@ TEST_F(Expiry, ASearchThatIsBehindSaysSo) {
   EXPECT_FALSE(shard.news().misses_expired);
 }
 
+TEST_F(Expiry, AnEndIsToldWhoseRemovalTheEnginesLost) {
+  watch();
+  write("k", 5000);
+  const State shown = run("k", OpKind::kRead).state;
+  write("k");
+  const State lost = run("k", OpKind::kRead).state;
+  for (auto& peer : world_.peers) {
+    peer->shard().lost(make_key("k", exchange_test::kPartitions), false, lost, &shown, world_.now);
+  }
+  EXPECT_EQ(told_within(6000), Names{"k"});
+}
+
 TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
   watch();
   write("k", 5000);
