@@ -84,6 +84,7 @@ bool ScriptRun::follows_select(Call& call) {
   }
   database_ = chosen.database();
   const KeyRef first = chosen.key(key_names_.front());
+  slot_ = first.slot;
   const bool are_together = std::ranges::all_of(
       key_names_, [&](std::string_view name) { return lie_together(chosen.key(name), first); });
   place_->runner->finish();

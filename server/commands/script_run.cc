@@ -157,7 +157,8 @@ void ScriptRun::begin_in_turn(Call& call) {
 }
 
 void ScriptRun::claim_slot() {
-  claim_ = claim_.value_or(ScriptClaims::ticket(keys_.first_key().slot, began_ms_, hub_.random()));
+  const SlotIndex slot = is_in_line_ ? slot_ : keys_.first_key().slot;  // where its like wait
+  claim_ = claim_.value_or(ScriptClaims::ticket(slot, began_ms_, hub_.random()));
   hub_.service().announce({.kind = Question::Kind::kClaim, .number = *claim_});
 }
 
