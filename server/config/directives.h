@@ -22,6 +22,8 @@ struct Directive {
   std::string (*set)(Config& config, std::span<const std::string> words) = nullptr;
   /// Null: CONFIG GET does not show it.
   std::string (*print)(const Config& config) = nullptr;
+  /// The directive of which this is another name; empty: none.
+  std::string_view alias_of = {};
 };
 
 std::span<const Directive> directives();

@@ -66,7 +66,8 @@ const Directive* directive_in(std::string_view line) {
     return nullptr;
   }
   const size_t end = std::min(line.find_first_of(" \t\r", begin), line.size());
-  return find_directive(line.substr(begin, end - begin));
+  const Directive* named = find_directive(line.substr(begin, end - begin));
+  return named != nullptr && !named->alias_of.empty() ? find_directive(named->alias_of) : named;
 }
 
 }  // namespace
@@ -80,7 +81,7 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
   }
   std::map<std::string_view, std::string> changed;  // by name, the new line
   for (const Directive& directive : directives()) {
-    if (directive.settable_at_runtime &&
+    if (directive.settable_at_runtime && directive.alias_of.empty() &&
         value_of(directive, config) != value_of(directive, as_written)) {
       changed.emplace(directive.name, line_of(directive, config));
     }

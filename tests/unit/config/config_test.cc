@@ -29,6 +29,14 @@ std::string error_of_flags(const std::vector<std::string>& arguments) {
   return load_config(arguments).error;
 }
 
+TEST(ConfigAlias, IsRewrittenUnderOneName) {
+  Config config;
+  config.busy_reply_threshold_ms = 7;
+  std::string rewritten;
+  ASSERT_EQ(rewrite_config("k.conf", "lua-time-limit 9\n", config, &rewritten), "");
+  EXPECT_EQ(rewritten, "busy-reply-threshold 7\n");
+}
+
 TEST(ConfigText, ReadsTheGrammarOfRedisConf) {
   Config config;
   ASSERT_EQ(apply_config_text("k.conf",
