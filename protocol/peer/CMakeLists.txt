@@ -1,3 +1,3 @@
-kindred_library(kindred_peer
+kindred_library(kindred_peer HOT
   SOURCES frame.cc frame_builder.cc frame_reader.cc large_frame.cc link_auth.cc message_bytes.cc message_reader.cc part_reader.cc
   DEPENDS kindred_hmac kindred_record kindred_causal kindred_entropy kindred_ring)

@@ -1,2 +1,2 @@
-kindred_library(kindred_resp
+kindred_library(kindred_resp HOT
   SOURCES glob.cc inline_request.cc number.cc parser.cc reply_parser.cc writer.cc)

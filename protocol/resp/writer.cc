@@ -90,7 +90,7 @@ void ReplyWriter::bulk_integer(int64_t value) {
 }
 
 void ReplyWriter::null() {
-  buffer_.append(is_resp3() ? "_\r\n" : "$-1\r\n");
+  is_resp3() ? buffer_.append("_\r\n") : buffer_.append("$-1\r\n");  // lengths are constants
 }
 
 void ReplyWriter::null_array() {
