@@ -48,6 +48,7 @@ EXPLAINED = {
                        "Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
+    "unit/hyperloglog": {"PFADD / PFCOUNT cache invalidation": "PFCOUNT only reads, and keeps no count in the payload"},
     "unit/querybuf": {"query buffer": BUFFERS},
     "unit/multi": {
         "EXEC and script": NO_BUSY,
@@ -88,6 +89,7 @@ UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/ty
          "unit/expire": 58, "unit/keyspace": 52, "unit/scan": 17, "unit/protocol": 19,
          "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 29, "unit/introspection": 27,
          "unit/acl": 71, "unit/auth": 8, "unit/functions": 86, "unit/scripting": 186,
+         "unit/type/list-2": 2, "unit/type/list-3": 11, "unit/hyperloglog": 16, "unit/geo": 59,
          "integration/redis-cli": 28, "integration/redis-benchmark": 9}
 # Misses that would hold up the tests behind them.
 LEFT_OUT = "/" + "|".join((

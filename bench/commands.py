@@ -1,0 +1,51 @@
+"""What types and scripts cost beside SET, by redis-benchmark: three nodes with the default engine, 50
+connections. Each figure is the median of the ratios within one repetition."""
+
+import argparse
+import statistics
+
+import servers
+from harness.cluster import redis_cli
+from redis_benchmark import redis_benchmark
+
+SCRIPT = "return redis.call('INCR', KEYS[1])"
+# What is measured, what beside, and the least ratio that is wanted.
+RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP SPOP ZPOPMIN".split()),
+          ("LRANGE_100", "redis's", 0.5), ("script, 1 key", "INCR, 1 key", 1 / 1.5),
+          ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5)]
+
+
+def measure(port, redis_port, load):
+    redis_cli(port, "DEL", "mylist", "myset", "myzset", "myhash")
+    rates = redis_benchmark(port, *load, "-r", 1_000_000, "-t", "lpush,rpush,lpop,rpop,sadd,spop,zadd,zpopmin")
+    rates |= redis_benchmark(port, *load, "-r", 100_000, "-t", "set,lpush,rpush,sadd,hset,zadd,lrange_100")
+    rates["redis's"] = redis_benchmark(redis_port, *load, "-t", "lrange_100")["LRANGE_100"]
+    for keys, name in ((1, "1 key"), (100_000, "100000 keys")):
+        rates[f"INCR, {name}"] = redis_benchmark(port, *load, "-r", keys, "INCR", "a:__rand_int__")["INCR"]
+        rates[f"script, {name}"] = redis_benchmark(port, *load, "-r", keys, "EVAL", SCRIPT, 1, "b:__rand_int__")["EVAL"]
+    return rates
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./kindred bench commands", description=__doc__)
+    parser.add_argument("--repetitions", type=int, default=3)
+    parser.add_argument("--requests", type=int, default=20_000)
+    parser.add_argument("--pipeline", type=int, default=1)
+    options = parser.parse_args()
+    runs, redis = [], servers.RedisServers(replicas=0)
+    with servers.Subject("commands", (), nodes=3).servers() as cluster:
+        try:
+            redis.start()
+            for number in range(options.repetitions):
+                print(f"repetition {number + 1} of {options.repetitions}", flush=True)
+                runs.append(measure(cluster.ports[0], redis.ports[0], ["-n", options.requests, "-P", options.pipeline]))
+        finally:
+            redis.destroy()
+    for name, beside, goal in RATIOS:
+        ratio = statistics.median(run[name] / run[beside] for run in runs)
+        print(f"{name:20}{statistics.median(run[name] for run in runs):8,.0f} a second, {ratio:5.2f} x {beside}"
+              + ("" if ratio >= goal else f"   below {goal:.2f}"))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,96 @@
+"""A day's worth of jobs through one queue of three nodes, at full speed: it must leave disk and memory as
+they were. Logs and caches, which are bounded, fill up meanwhile. So what is left is measured after a restart;
+of a run that is long enough for them to be full, the second half is held against the first, too."""
+
+import argparse
+import contextlib
+import pathlib
+import socket
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from differential.replies import command  # noqa: E402
+from harness.cluster import Cluster, redis_cli  # noqa: E402
+from harness.memory import resident_bytes  # noqa: E402
+
+BACKLOG = 50  # the queue is never empty, and so never deleted
+WAVE = 50_000  # of so many jobs,
+PILED = 5_000  # these come before any goes;
+AT_ONCE = 50  # with the others the consumer keeps up, so many at a time
+PUSH, POP = command([b"LPUSH", b"mylist", b"j" * 100]), command([b"RPOP", b"mylist"])
+GROWTH_MAX = 1.25
+JOBS_TO_FILL_CACHES = 25_000_000
+LEFT_BYTES_MAX = 32 << 20
+
+
+def disk_bytes(folder):
+    total = 0
+    for path in folder.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):  # a compaction took it
+            total += path.stat().st_blocks * 512
+    return total
+
+
+def footprint(cluster):
+    """The bytes on disk and in memory of the node that has most."""
+    return (max(disk_bytes(node.folder) for node in cluster.nodes),
+            max(resident_bytes(node.pid) for node in cluster.nodes))
+
+
+def footprint_at_rest(cluster):
+    cluster.stop()
+    cluster.start()
+    return footprint(cluster)
+
+
+def send(connection, replies, requests):
+    connection.sendall(requests + command([b"PING"]))
+    for line in iter(replies.readline, b"+PONG\r\n"):
+        if line[:1] in (b"", b"-"):
+            raise RuntimeError(f"a request failed: {line}")
+
+
+def churn(cluster, jobs):
+    """Yields the footprint after each wave."""
+    port = cluster.ports[0]
+    redis_cli(port, "LPUSH", "mylist", *["job"] * BACKLOG)
+    for _ in range(jobs // WAVE):
+        with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
+            replies = connection.makefile("rb")
+            send(connection, replies, PUSH * PILED + POP * PILED)
+            send(connection, replies, (PUSH * AT_ONCE + POP * AT_ONCE) * ((WAVE - PILED) // AT_ONCE))
+        if (left := int(redis_cli(port, "LLEN", "mylist"))) != BACKLOG:
+            raise RuntimeError(f"{left} jobs are left, not {BACKLOG}")
+        yield footprint(cluster)
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./kindred endure churn", description=__doc__)
+    parser.add_argument("--jobs", type=int, default=100_000_000, help="each is pushed and popped")
+    jobs = parser.parse_args().jobs
+    if jobs < 20 * WAVE:
+        parser.error(f"fewer than {20 * WAVE} jobs show nothing")
+    sizes, began = [], time.monotonic()
+    with Cluster(3, {"request-timeout-ms": 10000}) as cluster:
+        before = footprint(cluster)
+        for disk, memory in churn(cluster, jobs):
+            sizes.append((disk, memory))
+            if len(sizes) % (jobs // WAVE // 20) == 0:
+                print(f"{len(sizes) * WAVE:12,} jobs in {time.monotonic() - began:5.0f} s: "
+                      f"{disk >> 20} MB on disk, {memory >> 20} MB in memory", flush=True)
+        after = footprint_at_rest(cluster)
+    failed = 0
+    for name, first, series, last in zip(("disk", "memory"), before, zip(*sizes), after):
+        early, late = max(series[:len(series) // 2]), max(series[len(series) // 2:])
+        grows = jobs >= 2 * JOBS_TO_FILL_CACHES and late > early * GROWTH_MAX
+        failed += grows or last > first + LEFT_BYTES_MAX
+        print(f"{name}: {first >> 20} MB before, at most {early >> 20} in the first half and {late >> 20} in the "
+              f"second, {last >> 20} after a restart")
+    print(f"{2 - failed} passed, {failed} failed")
+    return failed
+
+
+if __name__ == "__main__":
+    sys.exit(main())
