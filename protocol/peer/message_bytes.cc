@@ -179,12 +179,12 @@ char* store_body(char* to, const LookReply& message) {
   return to;
 }
 
-constexpr MessageKind kind_of(const LookedWrite&) {
-  return MessageKind::kLookedWrite;
+constexpr MessageKind kind_of(const LookedWrite& message) {
+  return message.is_agreed ? MessageKind::kAgreedWrite : MessageKind::kLookedWrite;
 }
 size_t variable_bytes(const LookedWrite& message) {
   return kLengthBytesMax + entries_bytes(message.entries) +
-         message.follows.size() * kVarintBytesMax;
+         message.follows.size() * kVarintBytesMax + message.bases.size() * 3 * kVarintBytesMax;
 }
 char* store_body(char* to, const LookedWrite& message) {
   require(!message.entries.empty(), "a write has a key");
@@ -199,7 +199,50 @@ char* store_body(char* to, const LookedWrite& message) {
   for (const Stamp stamp : message.follows) {
     to = store_varint(to, stamp);
   }
+  for (const Basis& basis : message.bases) {
+    to = store_dot(store_varint(to, basis.entry), basis.dot);
+  }
   return to;
+}
+
+char* store_vote_count(char* to, const VoteCount& count) {
+  for (const VoterSet voters : {count.guards, count.declined, count.ayes, count.noes}) {
+    to = store_varint(to, voters);
+  }
+  return store_enum(to, count.decision);
+}
+
+constexpr MessageKind kind_of(const Proposal&) {
+  return MessageKind::kProposal;
+}
+size_t variable_bytes(const Proposal& message) {
+  return message.voters.size() * sizeof(NodeId) + kFixedBytesMax +
+         variable_bytes(static_cast<const LookedWrite&>(message));
+}
+char* store_body(char* to, const Proposal& message) {
+  to = store_le(to, message.id);  // as all that can be large
+  to = store_varint(to, message.voters.size());
+  for (const NodeId voter : message.voters) {
+    to = store_le(to, voter);
+  }
+  for (const VoterQuorum& quorum : {message.of_old, message.of_new}) {
+    to = store_le(store_varint(to, quorum.voters), quorum.needed);
+  }
+  return store_body(store_vote_count(to, message.count), static_cast<const LookedWrite&>(message));
+}
+
+constexpr MessageKind kind_of(const Votes&) {
+  return MessageKind::kVotes;
+}
+size_t variable_bytes(const Votes&) {
+  return 0;
+}
+char* store_body(char* to, const Votes& message) {
+  to = store_le(to, message.id);
+  to = store_le(to, message.partition);
+  to = store_dot(to, message.dot);
+  to = store_vote_count(to, message.count);
+  return store_bool(to, message.wants_answer);
 }
 
 constexpr MessageKind kind_of(const Await&) {
@@ -498,6 +541,9 @@ bool can_be_sent(const Message& message) {
   }
   if (const auto* write = std::get_if<LookedWrite>(&message)) {
     return write->entries.size() <= kLookedKeysMax;
+  }
+  if (const auto* proposal = std::get_if<Proposal>(&message)) {
+    return proposal->entries.size() <= kLookedKeysMax && proposal->voters.size() <= kVotersMax;
   }
   if (const auto* reply = std::get_if<PassOnReply>(&message)) {
     return reply->outcome == nullptr || reply->outcome->replicas.size() <= kReplicaReportsMax;

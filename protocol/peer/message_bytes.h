@@ -29,6 +29,9 @@ enum class MessageKind : uint8_t {
   kLookedWrite = 24,
   kAwait = 25,
   kWake = 26,
+  kProposal = 27,
+  kVotes = 28,
+  kAgreedWrite = 29,  // a LookedWrite
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;

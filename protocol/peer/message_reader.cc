@@ -143,7 +143,14 @@ bool MessageReader::read_body(uint8_t kind, ByteReader& body) {
     case MessageKind::kLookReply:
       return read_look_reply(body);
     case MessageKind::kLookedWrite:
-      return read_looked_write(body);
+      return read_looked_write(body, message_.emplace<LookedWrite>());
+    case MessageKind::kAgreedWrite:
+      message_.emplace<LookedWrite>().is_agreed = true;
+      return read_looked_write(body, std::get<LookedWrite>(message_));
+    case MessageKind::kProposal:
+      return read_proposal(body);
+    case MessageKind::kVotes:
+      return read_votes(body);
     case MessageKind::kAwait:
       return read_await(body);
     case MessageKind::kWake:
@@ -491,10 +498,44 @@ bool are_different_keys(std::span<const RangeEntry> entries) {
   return std::adjacent_find(keys.begin(), keys.end()) == keys.end();
 }
 
+VoteCount read_vote_count(ByteReader& body) {
+  VoteCount count;
+  for (VoterSet* voters : {&count.guards, &count.declined, &count.ayes, &count.noes}) {
+    *voters = body.varint();
+  }
+  count.decision = read_enum(body, Decision::kOpen, Decision::kGivenUp);
+  return count;
+}
+
 }  // namespace
 
-bool MessageReader::read_looked_write(ByteReader& body) {
-  auto& message = message_.emplace<LookedWrite>();
+bool MessageReader::read_proposal(ByteReader& body) {
+  auto& message = message_.emplace<Proposal>();
+  const MessageId id = body.u64();
+  voters_.resize(body.count(sizeof(NodeId), kVotersMax));
+  for (NodeId& voter : voters_) {
+    voter = body.u64();
+  }
+  message.voters = voters_;
+  for (VoterQuorum* quorum : {&message.of_old, &message.of_new}) {
+    quorum->voters = body.varint();
+    quorum->needed = body.u8();
+  }
+  message.count = read_vote_count(body);
+  return read_looked_write(body, message) && message.id == id;
+}
+
+bool MessageReader::read_votes(ByteReader& body) {
+  auto& message = message_.emplace<Votes>();
+  message.id = body.u64();
+  message.partition = body.u16();
+  message.dot = load_dot(body);
+  message.count = read_vote_count(body);
+  message.wants_answer = body.boolean();
+  return body.complete() && is_partition(message.partition);
+}
+
+bool MessageReader::read_looked_write(ByteReader& body, LookedWrite& message) {
   message.id = body.u64();
   message.epoch = body.varint();
   message.rounds = read_rounds(body);
@@ -507,6 +548,15 @@ bool MessageReader::read_looked_write(ByteReader& body) {
     follows_.push_back(body.varint());
   }
   message.follows = follows_;
+  bases_.clear();
+  while (body.ok() && body.remaining() > 0) {
+    const uint64_t entry = body.varint();
+    if (entry >= follows_.size()) {
+      return false;
+    }
+    bases_.push_back({static_cast<uint32_t>(entry), load_dot(body)});
+  }
+  message.bases = bases_;
   const bool any_change =
       std::any_of(follows_.begin(), follows_.end(), [](Stamp stamp) { return stamp != 0; });
   return body.complete() && !message.entries.empty() && !message.dot.is_zero() &&

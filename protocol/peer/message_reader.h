@@ -54,7 +54,9 @@ class MessageReader {
   bool read_round_reply(ByteReader& body);
   bool read_look(ByteReader& body);
   bool read_look_reply(ByteReader& body);
-  bool read_looked_write(ByteReader& body);
+  bool read_looked_write(ByteReader& body, LookedWrite& message);
+  bool read_proposal(ByteReader& body);
+  bool read_votes(ByteReader& body);
   bool read_await(ByteReader& body);
   [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body, size_t count_max);
   bool read_outcome(ByteReader& body);
@@ -83,6 +85,8 @@ class MessageReader {
   std::vector<LookedKey> looked_;
   std::vector<LookReply::Held> held_;
   std::vector<Stamp> follows_;
+  std::vector<Basis> bases_;
+  std::vector<NodeId> voters_;
 };
 
 }  // namespace kindred

@@ -113,6 +113,19 @@
   X(layer_split_without_a_step, "keys get partitions of their own, and requests go on as before") \
   X(split_copy_is_whole, "a copy split off a filling one is taken for whole")                     \
   X(layer_counted_with_the_first, "a layer's key shows in the tree of the keys around it")        \
+  X(transaction_without_vote, "a write of several keys is stored before the owners agree")        \
+  X(guard_answers_looks, "a copy answers looks at keys whose write it has voted for")             \
+  X(outrun_copy_guards, "a copy guards a proposal though it was told a higher dot")               \
+  X(voter_changes_its_mind, "who voted against a proposal votes for it later")                    \
+  X(voter_forgets_its_vote, "a node votes on what was proposed before its start")                 \
+  X(guard_gives_up_alone, "a copy that hears of nobody drops a proposal")                         \
+  X(filled_before_the_decision, "a new copy is filled from one that awaits a decision")           \
+  X(write_covers_own_proposal, "a plain write covers the dot of its node's open proposal")        \
+  X(script_watches_writes_alone, "a key that a script only read may change before it writes")     \
+  X(script_steps_unchecked, "a script's writes are made where they come to something else")       \
+  X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")     \
+  X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")   \
+  X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                    \
   X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")           \
   X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")
 

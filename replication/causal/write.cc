@@ -196,6 +196,12 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   drop_registers_under_floor(state);
 }
 
+size_t strings_in(const State& state) {
+  return static_cast<size_t>(
+      std::count_if(state.siblings.begin(), state.siblings.end(),
+                    [](const Sibling& sibling) { return sibling.type == kTypeString; }));
+}
+
 size_t living_strings(const State& state, uint64_t now_ms) {
   return static_cast<size_t>(
       std::count_if(state.siblings.begin(), state.siblings.end(), [now_ms](const Sibling& sibling) {

@@ -75,6 +75,8 @@ void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
 /// stamps_of().
 void apply_elements(State& state, const Dot& dot, ElementsWrite write);
 
+/// Versions of a string, expired ones too.
+[[nodiscard]] size_t strings_in(const State& state);
 /// Versions of a string that are alive: those that EXPIRE and PERSIST write again.
 [[nodiscard]] size_t living_strings(const State& state, uint64_t now_ms);
 

@@ -112,6 +112,7 @@ struct WriteState {
   std::string kept_value;  // its memory is used again
   bool has_version = false;
   bool is_register = false;
+  bool had_quorum = false;    // before it is stamped again
   uint8_t effects = 0;        // of a SET or DPUT, by this copy
   bool covers_read = false;   // a SET that is no register write: it replaces what it read first
   CausalContext first_cover;  // of a register write: the state's context just after it

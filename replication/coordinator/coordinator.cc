@@ -6,6 +6,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/elements.h"
 #include "replication/types/transaction.h"
+#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -26,7 +27,10 @@ bool can_run(PeerSkills skills, const Operation& operation) {
     TransactionProgram program;
     return !decode_program(operation.value.bytes(), &program) ||
            std::all_of(program.actions.begin(), program.actions.end(),
-                       [skills](const auto& action) { return can_run(skills, action.operation); });
+                       [skills](const auto& action) {
+                         return can_run(skills, action.operation) &&
+                                (skills.proposals || !is_of_versions(action.operation));
+                       });
   }
   const bool is_of_elements = operation.modification == Modification::kElements;
   const uint8_t type = is_of_elements || operation.kind == OpKind::kRead
@@ -44,7 +48,8 @@ void count_owners_alone(CoordinatedOp& op) {
 
 }  // namespace
 
-Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns)
+Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
+                         Proposals& proposals)
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
@@ -54,7 +59,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
       reads_(core, {requests_, placing_, quorums_, own_, repairs_, *this}),
       writes_(core, {requests_, placing_, quorums_, own_, replica}),
       cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}),
-      batches_(core, {requests_, placing_, loads, turns, replica, repairs_}) {}
+      batches_(core, {requests_, placing_, loads, turns, proposals, replica, repairs_}) {}
 
 void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
   const auto refuse = [&](OutcomeCode code, uint8_t needed, uint8_t seen) {

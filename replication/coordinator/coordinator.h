@@ -22,7 +22,8 @@ namespace kindred {
 /// and hands it to the part for its kind (docs/design/requests.md).
 class Coordinator : private RequestRunner {
  public:
-  Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns);
+  Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
+              Proposals& proposals);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 

@@ -171,6 +171,7 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   if (stamp == 0 || ~stamp < state.siblings.size()) {  // an expiry takes a stamp a sibling
     return parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
+  static_cast<void>(parts_.own.pass_own_proposal(op, /*may_wait=*/false));
   const ActorId actor = parts_.own.actor_to_write(op);
   write.has_version = false;
   if (mutation.effect == Mutation::Effect::kKeepSiblings) {

@@ -18,9 +18,10 @@ namespace kindred {
 /// They look once, are computed one after the other, and leave as one write that has one fate.
 struct ModifyBatch {
   enum class Phase : uint8_t {
-    kLooking,   // nothing is written yet
-    kWriting,   // stored here and sent; waits for acks
-    kSettling,  // answered; until every owner holds it or has a hint
+    kLooking,    // nothing is written yet
+    kProposing,  // of several keys: the owners vote on the write
+    kWriting,    // stored here and sent; waits for acks
+    kSettling,   // answered; until every owner holds it or has a hint
   };
   struct Key {
     KeyHolder key;
@@ -42,6 +43,7 @@ struct ModifyBatch {
   boost::container::small_vector<uint64_t, 4> requests;  // in the order in which they came
   std::vector<Outcome> outcomes;                         // theirs, once computed
   bool is_transaction = false;
+  bool is_agreed = false;  // by the owners' vote
   Epoch epoch = 0;
   ResolvedQuorum quorum;
   Dot dot;             // told, and written with
@@ -69,6 +71,7 @@ struct ModifyBatch {
     requests.clear();
     outcomes.clear();
     is_transaction = false;
+    is_agreed = false;
     gap = 0;
     looks = 0;
     is_storing = false;

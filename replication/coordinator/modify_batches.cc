@@ -17,6 +17,14 @@ bool may_share(const CoordinatedOp& request) {
          request.operation.modification != Modification::kTransaction;
 }
 
+/// Not for so long that those who wait take this node for silent.
+constexpr uint64_t kReservedUs = SilentPeers::kPatienceUs / 2;
+
+bool wants_reservation(const CoordinatedOp& request) {
+  return request.operation.modification == Modification::kTransaction &&
+         request.operation.integer == TransactionProgram::kWillTryAgain;
+}
+
 }  // namespace
 
 ModifyBatches::ModifyBatches(ShardCore& core, const Parts& parts)
@@ -56,11 +64,40 @@ void ModifyBatches::add(CoordinatedOp& request, Now now) {
   if (!find_keys(request)) {
     return parts_.requests.fail(request, OutcomeCode::kStorageFailed, 0, 0, now);
   }
+  bool goes_first = false;
+  if (wants_reservation(request)) [[unlikely]] {
+    for (const uint64_t key_hash : request.modified) {
+      goes_first |= reserved_until_us_.erase(key_hash) != 0;
+    }
+    request.operation.integer = goes_first ? 0 : request.operation.integer;  // then others are next
+  }
   for (const uint64_t key_hash : request.modified) {
-    queues_[key_hash].waiting.push_back(request.id);
+    auto& waiting = queues_[key_hash].waiting;
+    waiting.insert(goes_first ? waiting.begin() : waiting.end(), request.id);
   }
   ready_.push_back(request.id);
   start_ready(now);
+}
+
+/// A script has found its keys changed once more. Others wait for a moment, in which it reads and
+/// runs again: else it would never end where a key is written all the time.
+void ModifyBatches::reserve_keys(const CoordinatedOp& request, Now now) {
+  if (wants_reservation(request)) {
+    for (const uint64_t key_hash : request.modified) {
+      reserved_until_us_[key_hash] = now.mono_us + kReservedUs;
+    }
+  }
+}
+
+void ModifyBatches::end_reservations(Now now) {
+  std::erase_if(reserved_until_us_, [&](const auto& reserved) {
+    const bool is_over = reserved.second <= now.mono_us;
+    const auto queue = queues_.find(reserved.first);
+    if (is_over && queue != queues_.end() && !queue->second.waiting.empty()) {
+      ready_.push_back(queue->second.waiting.front());
+    }
+    return is_over;
+  });
 }
 
 void ModifyBatches::drop(CoordinatedOp& request, Now now) {
@@ -120,7 +157,8 @@ bool ModifyBatches::is_next(const CoordinatedOp& request) {
          std::all_of(request.modified.begin(), request.modified.end(), [&](uint64_t key_hash) {
            const auto place = queues_.find(key_hash);
            return place != queues_.end() && !place->second.is_taken &&
-                  !place->second.waiting.empty() && place->second.waiting.front() == request.id;
+                  !reserved_until_us_.contains(key_hash) && !place->second.waiting.empty() &&
+                  place->second.waiting.front() == request.id;
          });
 }
 

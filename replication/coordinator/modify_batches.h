@@ -3,6 +3,8 @@
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <deque>
+#include <functional>
+#include <map>
 #include <span>
 #include <string>
 #include <unordered_map>
@@ -19,6 +21,7 @@
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/look_turns.h"
+#include "replication/replica/proposals.h"
 #include "replication/types/mutation.h"
 #include "replication/types/transaction.h"
 
@@ -35,6 +38,7 @@ class ModifyBatches {
     Placing& placing;
     KeyLoads& loads;
     LookTurns& turns;
+    Proposals& proposals;
     Replica& replica;
     ReadRepairs& repairs;
   };
@@ -53,7 +57,7 @@ class ModifyBatches {
   void on_new_cluster(Now now);
   void on_new_partitions();
   void tick(Now now);
-  bool idle() const { return table_.size() == 0; }
+  bool idle() const { return table_.size() == 0 && reserved_until_us_.empty(); }
   /// The first request of the batch, null where it has ended.
   const CoordinatedOp* first_request(uint64_t batch_id);
   bool is_writing(uint16_t partition) const;
@@ -70,10 +74,13 @@ class ModifyBatches {
     uint64_t batch = 0;  // its id of now
     uint16_t partition = 0;
     size_t left = 0;
+    Dot agreed;  // zero: the write was not voted on, or a store has failed
   };
 
   // modify_batches.cc: who is next
   [[nodiscard]] bool find_keys(CoordinatedOp& request) const;
+  void reserve_keys(const CoordinatedOp& request, Now now);
+  void end_reservations(Now now);
   void start_ready(Now now);
   bool is_next(const CoordinatedOp& request);
   void start(CoordinatedOp& first, Now now);
@@ -86,6 +93,7 @@ class ModifyBatches {
 
   // modify_look.cc
   void look(Batch& batch, Stamp above, Now now);
+  void wait_for_turn(const Batch& batch, Stamp above, Now now);
   void look_at_own(Batch& batch, Stamp above, Now now);
   void own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now);
   void ask_enough(Batch& batch, Now now);
@@ -101,6 +109,8 @@ class ModifyBatches {
   struct Computed {
     std::vector<Mutation> writes;  // of each key
     size_t done = 0;               // requests computed; the others wait for the next batch
+    Stamp stamps_taken = 0;        // see VersionActions
+    Stamp stamp_to_pass = 0;
   };
   /// What this copy held of a key before the batch.
   struct Before {
@@ -134,8 +144,20 @@ class ModifyBatches {
                                    const MutationTime& time);
   void write(Batch& batch, Computed&& computed, std::span<const Before> before,
              std::span<State> states, Now now);
-  [[nodiscard]] bool store(Batch& batch, std::span<KeyWrite> writes, Now now);
-  void send(const Batch& batch, std::span<const KeyWrite> writes, std::span<const NodeId> nodes);
+  /// A message with what it points to.
+  struct Outgoing {
+    std::vector<RangeEntry> entries;
+    std::vector<Stamp> follows;
+    std::vector<Basis> bases;
+    LookedWrite message;
+  };
+  Outgoing outgoing(const Batch& batch, std::span<const KeyWrite> writes) const;
+  /// `store_one(i)` hands the i-th of `count` keys to the engine.
+  [[nodiscard]] bool store(Batch& batch, size_t count,
+                           const std::function<StoreStatus(size_t)>& store_one, Now now);
+  void spread(Batch& batch, const LookedWrite& message, Now now);
+  void set_written(const Batch& batch, bool is_written);
+  void take_epoch(Batch& batch);
   void send_again(Batch& batch, Now now);
   void judge_write(Batch& batch, Now now);
   Verdict judge_acks(const Batch& batch) const;
@@ -143,7 +165,15 @@ class ModifyBatches {
   void note_own_copy(Batch& batch);
   void note_failure(uint64_t id, NodeId node, Now now);
 
+  // modify_vote.cc
+  bool needs_vote(const Batch& batch) const;
+  void propose(Batch& batch, const LookedWrite& message, Now now);
+  void on_decision(Batch& batch, Decision decision, const Proposals::Write& write, Now now);
+  void write_agreed(Batch& batch, LookedWrite message, KeyLoads::Keys keys, std::span<HeldKey> held,
+                    Now now);
+
   // modify_end.cc
+  void fail_unknown(Batch& batch, Now now);
   void answer(Batch& batch, Now now);
   void fail_all(Batch& batch, OutcomeCode code, size_t needed, size_t seen, Now now);
   void settle(Batch& batch, Now now);
@@ -157,9 +187,10 @@ class ModifyBatches {
   const Parts parts_;
   OpTable<Batch> table_;
   Deadlines deadlines_;
-  std::unordered_map<uint64_t, KeyQueue> queues_;  // by key hash: a collision only waits
-  std::deque<uint64_t> ready_;                     // requests whose turn may have come
-  std::unordered_map<uint64_t, Storing> storing_;  // by the batch's id when it was written
+  std::unordered_map<uint64_t, KeyQueue> queues_;   // by key hash: a collision only waits
+  std::map<uint64_t, uint64_t> reserved_until_us_;  // the same; see reserve_keys()
+  std::deque<uint64_t> ready_;                      // requests whose turn may have come
+  std::unordered_map<uint64_t, Storing> storing_;   // by the batch's id when it was written
   bool is_starting_ = false;
   size_t written_bytes_ = 0;  // since the last tick; see kWrittenInTurnMax
 };

@@ -8,7 +8,9 @@
 #include "replication/types/element_request.h"
 #include "replication/types/elements.h"
 #include "replication/types/excerpt.h"
+#include "replication/types/joined_pops.h"
 #include "replication/types/resolution.h"
+#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -139,28 +141,31 @@ ModifyBatches::Computed ModifyBatches::compute_transaction(Batch& batch,
   Outcome& outcome = batch.outcomes.emplace_back();
   TransactionProgram program;
   static_cast<void>(decode_program(request.operation.value.bytes(), &program));  // it was, in add()
-  std::vector<bool> is_used(program.keys.size());
-  for (const TransactionProgram::Action& step : program.actions) {
-    is_used[step.key] = true;
-  }
+  const bool names_versions =
+      std::ranges::any_of(program.actions, is_of_versions, &TransactionProgram::Action::operation);
+  const auto versions =
+      names_versions ? std::make_unique<VersionActions>(
+                           Dot{batch.dot.stamp - batch.gap, batch.dot.actor}, time, core_.ports)
+                     : nullptr;
   std::deque<Resolution> seen;  // they don't move
   std::vector<TransactionInput> inputs;
   for (size_t i = 0; i < states.size(); ++i) {
     const KeyRef key = batch.keys[i].key.ref();
     const Keyspace* keyspace = core_.keyspace_of(key.key);
     seen.emplace_back(states[i], keyspace, key, time.now_ms, core_.ports);
-    inputs.push_back({&states[i], seen.back().shown(), keyspace == nullptr ? 0 : keyspace->ttl_ms,
-                      before[i].beside});
-    if (seen.back().is_open() && is_used[i]) {
-      outcome.code = OutcomeCode::kConflict;
-      outcome.needed = 1;
-      outcome.seen = static_cast<uint8_t>(std::min<size_t>(seen.back().living(), UINT8_MAX));
-      return computed;
+    inputs.push_back({&states[i], seen.back().shown_or_expired(states[i]),
+                      keyspace == nullptr ? 0 : keyspace->ttl_ms, before[i].beside,
+                      seen.back().is_open() ? seen.back().living() : 0});
+    if (names_versions) {
+      versions->add_key(key, keyspace, states[i]);
     }
   }
-  MutationLimits limits;
-  limits.value_bytes_max = core_.config.value_bytes_max;
-  TransactionResult result = run_program(program, inputs, time, limits);
+  const MutationLimits limits{core_.config.value_bytes_max, core_.config.siblings_max};
+  TransactionResult result = run_program(program, inputs, time, limits, versions.get());
+  if (names_versions) {
+    computed.stamps_taken = versions->stamps_taken();
+    computed.stamp_to_pass = versions->stamp_to_pass();
+  }
   outcome = std::move(result.outcome);
   computed.writes = std::move(result.writes);
   for (Mutation& write : computed.writes) {
@@ -184,14 +189,23 @@ ModifyBatches::Computed ModifyBatches::compute_in_turn(
   limits.siblings_max = core_.config.siblings_max;
   Computed computed;
   for (size_t copied = 0; computed.done < requests.size() && copied < kCopiedBytesMax;
-       ++computed.done) {
+       computed.done = batch.outcomes.size()) {
     const Operation& operation = requests[computed.done]->operation;
     const bool goes_alone = must_go_alone(operation, workspace, time.now_ms);
     if (goes_alone && computed.done > 0) {
       break;
     }
-    batch.outcomes.push_back(ran_out(operation, time.now_ms) ? Outcome{}
-                                                             : workspace.run(operation, limits));
+    size_t alike = 1;
+    while (computed.done + alike < requests.size() &&
+           are_like_pops(operation, requests[computed.done + alike]->operation)) {
+      ++alike;
+    }
+    if (alike > 1) {
+      run_pops(workspace, operation, alike, limits, &batch.outcomes);
+    } else {
+      batch.outcomes.push_back(ran_out(operation, time.now_ms) ? Outcome{}
+                                                               : workspace.run(operation, limits));
+    }
     copied += goes_alone ? kCopiedBytesMax : workspace.copied_bytes();
   }
   computed.writes.push_back(workspace.result());

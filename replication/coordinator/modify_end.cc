@@ -56,6 +56,10 @@ void ModifyBatches::fail_all(Batch& batch, OutcomeCode code, size_t needed, size
   }
 }
 
+void ModifyBatches::fail_unknown(Batch& batch, Now now) {
+  fail_all(batch, OutcomeCode::kNoQuorumWrite, batch.quorum.write.needed, batch.acks.size(), now);
+}
+
 /// Stays until every owner holds the write or has a hint.
 void ModifyBatches::settle(Batch& batch, Now now) {
   batch.phase = Batch::Phase::kSettling;
@@ -164,6 +168,7 @@ void ModifyBatches::keep_hints(const Batch& batch, NodeId target, Now now) {
 void ModifyBatches::tick(Now now) {
   deadlines_.expire(now.mono_us, [this, now](uint64_t id) { on_due(id, now); });
   written_bytes_ = 0;
+  end_reservations(now);
   start_ready(now);
 }
 
@@ -180,13 +185,12 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
     return deadlines_.add(id, batch->deadline_us);  // a large state is on its way
   }
   if (now.mono_us >= batch->deadline_us) {
-    return batch->phase == Batch::Phase::kWriting
-               ? fail_all(*batch, OutcomeCode::kNoQuorumWrite, batch->quorum.write.needed,
-                          batch->acks.size(), now)
+    return batch->phase != Batch::Phase::kLooking
+               ? fail_unknown(*batch, now)
                : fail_all(*batch, OutcomeCode::kNoQuorumRead, batch->quorum.modify_read,
                           batch->seen.size(), now);
   }
-  if (batch->phase == Batch::Phase::kWriting) {
+  if (batch->phase != Batch::Phase::kLooking) {
     return batch->refused.empty() ? void() : send_again(*batch, now);
   }
   for (const NodeId node : std::exchange(batch->refused, {})) {

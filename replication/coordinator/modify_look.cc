@@ -66,7 +66,11 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
   if (parts_.turns.is_free(keys, core_.self, now) && batch.looks % kLooksAtOnce != 0) [[likely]] {
     return look_at_own(batch, above, now);
   }
-  parts_.turns.wait(keys, core_.self, now, [this, id = batch.id, above](Now later) {
+  wait_for_turn(batch, above, now);
+}
+
+void ModifyBatches::wait_for_turn(const Batch& batch, Stamp above, Now now) {
+  parts_.turns.wait(keys_of(batch), core_.self, now, [this, id = batch.id, above](Now later) {
     if (Batch* waited = table_.find(id); waited != nullptr) {
       look_at_own(*waited, above, later);
     }
@@ -89,6 +93,9 @@ void ModifyBatches::look_at_own(Batch& batch, Stamp above, Now now) {
 }
 
 void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now) {
+  if (!core_.guarded.empty() && core_.guarded.contains_any(keys_of(batch))) [[unlikely]] {
+    return wait_for_turn(batch, above, now);
+  }
   const uint16_t partition = batch.partition();
   for (size_t i = 0; i < batch.keys.size(); ++i) {
     above =

@@ -35,38 +35,6 @@ bool know_other_writers(std::span<const CausalContext> copies, const CausalConte
   });
 }
 
-/// Makes of what was read what is written, under `dot`. False where there is no room below it: of
-/// several versions that get a new expiry each needs a stamp of its own, up to the one that was
-/// told.
-bool apply(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,
-           State* state) {
-  state->round = 0;
-  if (mutation.effect == Mutation::Effect::kElements) {
-    apply_elements(*state, dot, std::move(mutation.elements));
-    return true;
-  }
-  if (mutation.effect == Mutation::Effect::kKeepSiblings) {
-    const Stamp living = living_strings(*state, now_ms);
-    const Stamp top = state->highest_stamp();
-    if (living == 0 || top >= dot.stamp || dot.stamp - top < living) {
-      return false;
-    }
-    apply_expiry(*state, dot.actor, dot.stamp - living + 1, mutation.expire_at_ms, now_ms);
-    return true;
-  }
-  NewVersion version;
-  version.dot = dot;
-  version.value = mutation.value;
-  version.expire_at_ms = mutation.expire_at_ms;
-  const NewVersion* written = mutation.effect == Mutation::Effect::kRegister ? &version : nullptr;
-  if (keyspace == nullptr || keyspace->has_registers) {
-    apply_register(*state, dot, written);
-  } else {
-    apply_put(*state, context_of_read(*state), dot, written);
-  }
-  return true;
-}
-
 }  // namespace
 
 /// Everything is seen: the requests are computed on it, unless a higher dot turned up here.
@@ -134,6 +102,10 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   Requests run = requests;
   read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
   Computed computed = compute_requests(batch, run, states, {before.data(), before.size()}, now);
+  if (computed.stamps_taken > batch.gap + 1 || computed.stamp_to_pass != 0) [[unlikely]] {
+    batch.gap = std::max(batch.gap, computed.stamps_taken);
+    return look(batch, std::max(batch.dot.stamp, computed.stamp_to_pass), now);
+  }
   give_back(batch, computed.done);
   const bool writes = std::any_of(
       computed.writes.begin(), computed.writes.end(),
@@ -145,6 +117,9 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
       plan_repairs(batch, {before.data(), before.size()}, states);
   for (const KeyRef& key : keys) {
     core_.told_stamps.settle(key.hash, batch.dot);
+  }
+  if (!batch.outcomes.front().applied) {
+    reserve_keys(*requests.front(), now);
   }
   answer(batch, now);
   release(batch, now);
@@ -161,6 +136,7 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
   const KeyRefs keys = keys_of(batch);
   std::vector<KeyWrite> writes;
   writes.reserve(keys.size());
+  size_t bytes = 0;  // one message carries them
   for (size_t i = 0; i < keys.size(); ++i) {
     Mutation& mutation = computed.writes[i];
     if (mutation.effect == Mutation::Effect::kNothing) {
@@ -176,7 +152,8 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
     const bool stays_large = before[i].large != nullptr &&
                              mutation.effect == Mutation::Effect::kElements &&
                              !mutation.elements.drops_beside;
-    if (!apply(batch.dot, core_.keyspace_of(keys[i].key), mutation, now.cluster_ms, &states[i])) {
+    if (!apply_mutation(batch.dot, core_.keyspace_of(keys[i].key), mutation, now.cluster_ms,
+                        &states[i])) {
       const Stamp room = std::numeric_limits<Stamp>::max() - batch.dot.stamp;
       return look(batch, batch.dot.stamp + std::min<Stamp>(room, states[i].siblings.size()), now);
     }
@@ -196,27 +173,48 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
       one.after = live_mark(states[i]);
       one.record = core_.ports.encode(keys[i], states[i]);
     }
-    written_bytes_ += one.record.size();
+    bytes += one.record.size() + (writes.size() > 1 ? one.key.key.size() : 0);
   }
-  const bool is_too_long = std::any_of(writes.begin(), writes.end(), [](const KeyWrite& one) {
-    return one.record.size() > kRecordBytesMax;
-  });
-  if (is_too_long) {
+  written_bytes_ += bytes;
+  if (bytes > kRecordBytesMax) {
     return fail_all(batch, OutcomeCode::kTooLong, 0, 0, now);
   }
-  if (!store(batch, writes, now)) {
-    return;
+  const Outgoing sent = outgoing(batch, writes);
+  if (needs_vote(batch)) {
+    return propose(batch, sent.message, now);
   }
+  const auto store_one = [&](size_t i) {
+    const KeyWrite& one = writes[i];
+    const Durability durability = sent.message.durability;
+    return one.large != nullptr ? core_.commit_change(one.key, *one.large, one.change, batch.dot,
+                                                      durability, batch.id, now)
+                                : core_.commit(one.key, one.before, one.after, one.record,
+                                               durability, batch.id, now);
+  };
+  if (store(batch, writes.size(), std::cref(store_one), now)) {
+    spread(batch, sent.message, now);
+  }
+}
+
+/// Sends what is stored here to the other owners.
+void ModifyBatches::spread(Batch& batch, const LookedWrite& message, Now now) {
+  const KeyRefs keys = keys_of(batch);
   const uint16_t partition = batch.partition();
   const auto nodes = core_.written_up(partition);
   batch.waiting.assign(nodes.begin(), nodes.end());
-  send(batch, writes, nodes);
+  for (const NodeId node : nodes) {
+    core_.ports.send(node, message);
+  }
   for (const NodeId owner : core_.holders(partition)) {
     if (!core_.is_up(owner)) {
       keep_hints(batch, owner, now);
     }
   }
   const uint64_t id = batch.id;
+  if (batch.is_agreed) {
+    batch.is_storing ? parts_.proposals.note_storing(batch.dot, now)
+                     : parts_.proposals.note_stored(batch.dot, now);
+  }
   for (const KeyRef& key : keys) {
     parts_.turns.wrote(key, batch.dot, now);
   }
@@ -227,16 +225,12 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
 
 /// Within one step, so that the engine gets it as one. False where it refused, and the batch has
 /// ended.
-bool ModifyBatches::store(Batch& batch, std::span<KeyWrite> writes, Now now) {
+bool ModifyBatches::store(Batch& batch, size_t count,
+                          const std::function<StoreStatus(size_t)>& store_one, Now now) {
   const Durability durability = durability_of(batch);
-  Storing storing{batch.id, batch.partition(), 0};
-  for (size_t i = 0; i < writes.size(); ++i) {
-    KeyWrite& one = writes[i];
-    const StoreStatus status =
-        one.large != nullptr
-            ? core_.commit_change(one.key, *one.large, one.change, batch.dot, durability, batch.id,
-                                  now)
-            : core_.commit(one.key, one.before, one.after, one.record, durability, batch.id, now);
+  Storing storing{batch.id, batch.partition(), 0, batch.is_agreed ? batch.dot : Dot{}};
+  for (size_t i = 0; i < count; ++i) {
+    const StoreStatus status = store_one(i);
     if (status == StoreStatus::kFailed) {
       // What was stored before it is not taken back: then nobody knows what becomes of it.
       batch.phase = i == 0 ? Batch::Phase::kLooking : Batch::Phase::kWriting;
@@ -254,28 +248,38 @@ bool ModifyBatches::store(Batch& batch, std::span<KeyWrite> writes, Now now) {
   } else {
     batch.acks.add(core_.ack_of(core_.self, batch.partition(), durability));
   }
-  for (const uint64_t id : batch.requests) {
-    parts_.requests.find(id)->written = true;
-  }
+  set_written(batch, true);
   return true;
+}
+
+void ModifyBatches::set_written(const Batch& batch, bool is_written) {
+  for (CoordinatedOp* request : living_requests(batch)) {
+    request->written = is_written;
+  }
 }
 
 Durability ModifyBatches::durability_of(const Batch& batch) const {
   return batch.quorum.write.durable > 0 ? Durability::kSynced : core_.config.durability;
 }
 
-void ModifyBatches::send(const Batch& batch, std::span<const KeyWrite> writes,
-                         std::span<const NodeId> nodes) {
-  std::vector<RangeEntry> entries;
-  std::vector<Stamp> follows;
+ModifyBatches::Outgoing ModifyBatches::outgoing(const Batch& batch,
+                                                std::span<const KeyWrite> writes) const {
+  Outgoing made;
+  auto& [entries, follows, bases, message] = made;
   for (const KeyWrite& one : writes) {
+    if (one.large != nullptr && core_.shared_skills(batch.partition()).proposals) {
+      for (const CausalContext::Entry& known : one.large->head().context.vector()) {
+        if (known.actor != batch.dot.actor) {
+          bases.push_back({static_cast<uint32_t>(entries.size()), {known.stamp, known.actor}});
+        }
+      }
+    }
     entries.push_back({one.key, one.record});
     follows.push_back(one.follows);
   }
   if (std::all_of(follows.begin(), follows.end(), [](Stamp stamp) { return stamp == 0; })) {
     follows.clear();
   }
-  LookedWrite message;
   message.id = batch.id;
   message.epoch = batch.epoch;
   message.rounds = core_.rounds(batch.partition());
@@ -283,9 +287,9 @@ void ModifyBatches::send(const Batch& batch, std::span<const KeyWrite> writes,
   message.durability = durability_of(batch);
   message.entries = entries;
   message.follows = follows;
-  for (const NodeId node : nodes) {
-    core_.ports.send(node, message);
-  }
+  message.bases = bases;
+  message.is_agreed = batch.is_agreed;
+  return made;
 }
 
 /// With what this node holds of the keys by now, which includes the write.
@@ -293,27 +297,34 @@ void ModifyBatches::send_again(Batch& batch, Now now) {
   batch.waiting.insert(batch.waiting.end(), batch.refused.begin(), batch.refused.end());
   const std::vector<NodeId> nodes(batch.refused.begin(), batch.refused.end());
   batch.refused.clear();
-  parts_.loads.load(keys_of(batch), now,
-                    [this, id = batch.id, nodes](LoadStatus status, KeyLoads::Keys keys,
-                                                 std::span<HeldKey> held, Now later) {
-                      Batch* loaded = table_.find(id);
-                      if (loaded == nullptr) {
-                        return;
-                      }
-                      if (status != LoadStatus::kLoaded) {
-                        for (const NodeId node : nodes) {
-                          note_failure(id, node, later);
-                        }
-                        return;
-                      }
-                      std::vector<KeyWrite> writes(keys.size());
-                      for (size_t i = 0; i < keys.size(); ++i) {
-                        held[i].take_whole();
-                        writes[i].key = keys[i];
-                        writes[i].record = core_.ports.encode(keys[i], held[i].state);
-                      }
-                      send(*loaded, writes, nodes);
-                    });
+  parts_.loads.load(
+      keys_of(batch), now,
+      [this, id = batch.id, nodes](LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held,
+                                   Now later) {
+        Batch* loaded = table_.find(id);
+        if (loaded == nullptr) {
+          return;
+        }
+        if (status != LoadStatus::kLoaded) {
+          for (const NodeId node : nodes) {
+            note_failure(id, node, later);
+          }
+          return;
+        }
+        std::vector<KeyWrite> writes;
+        for (size_t i = 0; i < keys.size(); ++i) {
+          held[i].take_whole();
+          // A copy refuses an empty state, and with it all others.
+          if (!held[i].state.never_written() || (writes.empty() && i + 1 == keys.size())) {
+            writes.emplace_back().key = keys[i];
+            writes.back().record = core_.ports.encode(keys[i], held[i].state);
+          }
+        }
+        const Outgoing sent = outgoing(*loaded, writes);
+        for (const NodeId node : nodes) {
+          core_.ports.send(node, sent.message);
+        }
+      });
 }
 
 void ModifyBatches::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
@@ -369,12 +380,15 @@ void ModifyBatches::on_stored(uint64_t id, bool ok, Now now) {
     // Also where the batch is over, or goes by another epoch: what it wrote is lost here.
     ++core_.metrics.storage_failures;
     core_.end_actor(storing.partition);
+    storing.agreed = Dot{};
   }
   if (--storing.left > 0) {
     return;
   }
-  Batch* batch = table_.find(storing.batch);
+  const Storing ended = storing;
   storing_.erase(place);
+  parts_.proposals.note_stored(ended.agreed, now);
+  Batch* batch = table_.find(ended.batch);
   if (batch == nullptr) {
     return;
   }
@@ -422,8 +436,7 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   if (!has_kept_writes_of(core_.copies.at(batch.partition()), batch.dot.actor)) {
     // The copy may have lost the write, and what is stored under its actor from now on is
     // another's.
-    return fail_all(batch, OutcomeCode::kNoQuorumWrite, batch.quorum.write.needed,
-                    batch.acks.size(), now);
+    return fail_unknown(batch, now);
   }
   const Verdict verdict = judge_acks(batch);
   if (verdict == Verdict::kPending) {
@@ -433,8 +446,7 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   const bool is_too_late = batch.end_moved_ms != 0 && now.cluster_ms > batch.end_moved_ms &&
                            !KINDRED_BUG(end_moved_too_late);
   if (verdict == Verdict::kImpossible || is_too_late) {
-    return fail_all(batch, OutcomeCode::kNoQuorumWrite, batch.quorum.write.needed,
-                    batch.acks.size(), now);
+    return fail_unknown(batch, now);
   }
   repair_outrun(batch, now);
   const uint64_t id = batch.id;
@@ -469,6 +481,13 @@ void ModifyBatches::on_peer_down(NodeId peer, Now now) {
   }
 }
 
+void ModifyBatches::take_epoch(Batch& batch) {
+  const Living living = living_requests(batch);
+  batch.quorum = living.empty() ? batch.quorum : living.front()->quorum;
+  batch.epoch = core_.epoch(batch.partition());
+  batch.forget_answers();
+}
+
 /// A look begins again. A write under way goes on under the next epoch with its dot, and is not
 /// computed again; only the end of its actor stops it.
 void ModifyBatches::on_new_cluster(Now now) {
@@ -481,18 +500,15 @@ void ModifyBatches::on_new_cluster(Now now) {
       look(*batch, batch->dot.stamp, now);
       continue;
     }
-    if (batch->phase == Batch::Phase::kSettling) {
-      continue;  // hints go by no epoch
+    if (batch->phase != Batch::Phase::kWriting) {
+      continue;  // votes and hints go by no epoch
     }
     table_.renew(*batch);
     deadlines_.add(batch->id, batch->deadline_us);
     if (const auto storing = storing_.find(batch->stored_as); storing != storing_.end()) {
       storing->second.batch = batch->id;
     }
-    const Living living = living_requests(*batch);
-    batch->quorum = living.empty() ? batch->quorum : living.front()->quorum;
-    batch->epoch = core_.epoch(batch->partition());
-    batch->forget_answers();
+    take_epoch(*batch);
     note_own_copy(*batch);
     const auto nodes = core_.written_up(batch->partition());
     batch->refused.assign(nodes.begin(), nodes.end());

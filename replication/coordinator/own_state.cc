@@ -1,5 +1,7 @@
 #include "replication/coordinator/own_state.h"
 
+#include "replication/core/actor_succession.h"
+
 #include <algorithm>
 
 #include "replication/causal/bug_bank.h"
@@ -70,6 +72,19 @@ bool OwnState::is_lost_by(const CoordinatedOp& op, Round committed) {
 
 ActorId OwnState::actor(const CoordinatedOp& op) const {
   return op.home == 0 ? core_.copies.at(op.key.partition()).actor : core_.hints.actor(ref(op));
+}
+
+bool OwnState::pass_own_proposal(const CoordinatedOp& op, bool may_wait) {
+  ActorId& own = core_.copies.at(op.key.partition()).actor;
+  const GuardedKeys::Guard* guard = op.home == 0 ? core_.guarded.find(op.key.hash(), own) : nullptr;
+  if (guard == nullptr || KINDRED_BUG(write_covers_own_proposal)) {
+    return true;
+  }
+  if (may_wait && !guard->is_overdue) {
+    return false;
+  }
+  own = successor_of(own);
+  return true;
 }
 
 ActorId OwnState::actor_to_write(const CoordinatedOp& op) {

@@ -31,6 +31,8 @@ class Placing {
   void place_again(CoordinatedOp& op, Now now);
   /// The same where what this node holds can't be read.
   void leave(CoordinatedOp& op, Now now);
+  /// Places a request that is kept again a little later.
+  void delay(CoordinatedOp& op, Now now);
 
   void on_reply(NodeId from, const PassOnReply& reply, Now now);
   /// The request waits for a node that went down.
@@ -59,7 +61,6 @@ class Placing {
   void stand_in(CoordinatedOp& op, const Operation& operation, Now now);
   bool cannot_keep(const CoordinatedOp& op) const;
   void pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, bool as_fallback, Now now);
-  void delay(CoordinatedOp& op, Now now);
 
   ShardCore& core_;
   Requests& requests_;

@@ -33,12 +33,6 @@ State bare_write(const State& state, const Dot& dot) {
 }
 
 /// Versions of a string, expired ones too, as long as they are kept.
-size_t strings_in(const State& state) {
-  return static_cast<size_t>(
-      std::count_if(state.siblings.begin(), state.siblings.end(),
-                    [](const Sibling& sibling) { return sibling.type == kTypeString; }));
-}
-
 }  // namespace
 
 Writes::Writes(ShardCore& core, const Parts& parts)
@@ -95,6 +89,11 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
     return carry(op, operation, state, now);
   }
   WriteState& write = op.write;
+  const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
+  if (!replaces_all && !parts_.own.pass_own_proposal(op, /*may_wait=*/true)) [[unlikely]] {
+    op.keep(operation);
+    return parts_.placing.delay(op, now);
+  }
   if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) [[unlikely]] {
     write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
   }
@@ -113,7 +112,7 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
   write.version.type = kTypeString;
   write.version.value = operation.value;
   const NewVersion* version = write.has_version ? &write.version : nullptr;
-  if (operation.kind == OpKind::kSet && !write.covers_read) {
+  if (replaces_all) {
     write.is_register = true;
     write.first_stamp = stamp;
     last_registers_[op.key.ref().hash % kLastRegisters] = {op.key.ref().hash, stamp};
@@ -393,6 +392,7 @@ void Writes::judge(Op& op, Now now) {
   }
   const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
   if (is_hidden) {
+    write.had_quorum = found == Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
     return stamp_again(op, now);
   }
   if (found == Verdict::kImpossible) {
@@ -447,7 +447,8 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   if (was_followed(op) && !KINDRED_BUG(restamp_passes_followers)) {
     later = followers(op);
     if (later.empty()) {
-      return complete(op, now);  // one that replaced it is held by a quorum already
+      // One that replaced it has ended, but may have failed.
+      return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
     }
   }
   const ActorId actor = parts_.own.actor(op);

@@ -11,10 +11,12 @@ struct PeerSkills {
   bool waits = true;        // takes Await and Wake
   /// Takes requests on HyperLogLogs, and searches for places.
   bool hyperloglogs = true;
-  bool changes = true;  // takes changes of large collections (LookedWrite::follows)
+  bool changes = true;    // takes changes of large collections (LookedWrite::follows)
+  bool proposals = true;  // takes Proposal and Votes, and transactions on versions
 
   bool has_all() const {
-    return looks && collections && lists && streams && waits && hyperloglogs && changes;
+    return looks && collections && lists && streams && waits && hyperloglogs && changes &&
+           proposals;
   }
 };
 

@@ -196,6 +196,7 @@ PeerSkills ShardCore::shared_skills(uint16_t partition) const {
       shared.waits = shared.waits && skills.waits;
       shared.hyperloglogs = shared.hyperloglogs && skills.hyperloglogs;
       shared.changes = shared.changes && skills.changes;
+      shared.proposals = shared.proposals && skills.proposals;
     }
   }
   return shared;
@@ -404,6 +405,14 @@ void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now) {
                        told_of_all = std::max(told_of_all, stamp);
                      }
                    });
+}
+
+bool ShardCore::awaits_decision(uint16_t partition) const {
+  return guarded.any_of([&](const GuardedKeys::Guard& guard) {
+    return partition_of_slot(guard.slot, partitions_.slot_partitions()) ==
+               partitions_.first_layer(partition) &&
+           (guard.is_overdue || guard.epoch < epoch(partition));
+  });
 }
 
 void ShardCore::split_copy(uint16_t partition, uint16_t around) {

@@ -18,6 +18,7 @@
 #include "replication/core/copy_news.h"
 #include "replication/core/dead_records.h"
 #include "replication/core/expiry_index.h"
+#include "replication/core/guarded_keys.h"
 #include "replication/core/held_key.h"
 #include "replication/core/key_changes.h"
 #include "replication/core/large_keys.h"
@@ -80,6 +81,8 @@ struct ShardMetrics {
   uint64_t quorum_failures = 0;
   uint64_t restamped_writes = 0;
   uint64_t recomputed_modifications = 0;
+  uint64_t transactions_recovered = 0;  // stored here without their coordinator
+  uint64_t transactions_given_up = 0;   // see Decision::kGivenUp
   uint64_t hedged_reads = 0;
   uint64_t overload_refusals = 0;
   uint64_t conflicts_seen = 0;    // reads that found more than one sibling
@@ -148,6 +151,7 @@ class ShardCore {
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
   ToldStamps told_stamps{config.told_keys_max};
+  GuardedKeys guarded;
   SilentPeers silent;
 
   void set_cluster(std::shared_ptr<const ClusterDocument> document);
@@ -331,6 +335,8 @@ class ShardCore {
     return own == nullptr ? mark : std::max(own->dot, mark);
   }
   void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now);
+  /// Whether the copy may yet get a write that others would miss, who took over what it holds now.
+  bool awaits_decision(uint16_t partition) const;
   /// From now on the copy reckons with dots that others may have been told, and it may not.
   void reckon_with_told(uint16_t partition, uint64_t cluster_ms) {
     Stamp& told_of_all = copies.at(partition).told;

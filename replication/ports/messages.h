@@ -136,6 +136,12 @@ struct LookReply {
   std::span<const Held> held;  // key by key
 };
 
+/// A change was computed on all that an actor did to its key up to this dot.
+struct Basis {
+  uint32_t entry = 0;  // of the LookedWrite
+  Dot dot;
+};
+
 /// What was computed on a look: a copy stores all of it or nothing, and nothing if it was told of a
 /// higher dot since.
 struct LookedWrite {
@@ -149,6 +155,57 @@ struct LookedWrite {
   /// large collection, and merges with a copy that knows all that the dot's actor did up to the
   /// stamp below this one. Only for peers with PeerSkills::changes.
   std::span<const Stamp> follows = {};
+  // Only for peers with PeerSkills::proposals:
+  /// The same of other actors, in the order of the entries.
+  std::span<const Basis> bases = {};
+  /// The owners have voted for it, so a copy stores it also where it was outrun.
+  bool is_agreed = false;
+};
+
+/// Some of a proposal's voters: bit i stands for the i-th.
+using VoterSet = uint64_t;
+inline constexpr size_t kVotersMax = 64;
+
+/// So many of these voters are a write quorum.
+struct VoterQuorum {
+  VoterSet voters = 0;
+  uint8_t needed = 0;
+};
+
+enum class Decision : uint8_t {
+  kOpen = 0,
+  kCommit,
+  kAbort,    // no copy will ever store it
+  kGivenUp,  // voters have forgotten it: a copy may have stored it, no other will
+};
+
+/// What is known of a proposal's vote (docs/design/transactions.md). The sets only grow.
+struct VoteCount {
+  VoterSet guards = 0;    // answer no look at its keys before they know the decision
+  VoterSet declined = 0;  // could not be guards
+  VoterSet ayes = 0;
+  VoterSet noes = 0;
+  Decision decision = Decision::kOpen;
+
+  friend bool operator==(const VoteCount&, const VoteCount&) = default;
+};
+
+/// A write of a transaction on several keys, which no copy stores before the owners have voted for
+/// it. Answered by Votes. Only for peers with PeerSkills::proposals.
+struct Proposal : LookedWrite {
+  std::span<const NodeId> voters;  // all who held a copy as it was made
+  VoterQuorum of_old;
+  VoterQuorum of_new;  // while the partition moves; else the same
+  VoteCount count;
+};
+
+/// What a voter knows of the proposal with that dot.
+struct Votes {
+  MessageId id = 0;  // the proposal's
+  uint16_t partition = 0;
+  Dot dot;
+  VoteCount count;
+  bool wants_answer = false;
 };
 
 /// A request handed to a replica of its key. Never passed on again, never coordinated twice.
@@ -311,6 +368,6 @@ struct Wake {
 using Message =
     std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply, FetchRange,
                  FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
-                 RoundReply, Look, LookReply, LookedWrite, Await, Wake>;
+                 RoundReply, Look, LookReply, LookedWrite, Await, Wake, Proposal, Votes>;
 
 }  // namespace kindred

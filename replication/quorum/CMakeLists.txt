@@ -1,1 +1,1 @@
-kindred_library(kindred_quorum HOT SOURCES quorum.cc DEPENDS kindred_causal kindred_ring)
+kindred_library(kindred_quorum HOT SOURCES quorum.cc vote_count.cc DEPENDS kindred_causal kindred_ring)

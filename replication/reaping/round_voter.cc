@@ -123,7 +123,7 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   // No number is voted for twice, so it never stands for two lists.
   const bool is_new = call.round > std::max({mark.clean, mark.round, mark.bar});
   if (!may_vote(from, call.partition, call.epoch, call.document) || call.base != mark.round ||
-      !is_new) {
+      !is_new || core_.awaits_decision(call.partition)) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   take_items(make_task(from, call), now);

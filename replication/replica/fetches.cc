@@ -152,7 +152,10 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
     refusal.status = fetch_status(agreed);
     return core_.ports.send(from, refusal);
   }
-  if (table_.size() >= kTasksMax) {
+  const bool is_too_early = TableId::kind_of(message.id) == IdKind::kFill &&
+                            core_.awaits_decision(message.partition) &&
+                            !KINDRED_BUG(filled_before_the_decision);
+  if (table_.size() >= kTasksMax || is_too_early) {
     refusal.status = FetchStatus::kOverloaded;
     return core_.ports.send(from, refusal);
   }

@@ -28,6 +28,8 @@ class KeptWrite {
     follows_.assign(message.follows.begin(), message.follows.end());
     message_.entries = entries_;
     message_.follows = follows_;
+    bases_.assign(message.bases.begin(), message.bases.end());
+    message_.bases = bases_;
   }
   /// Keys may be of other partitions by now.
   void place(size_t entry, const KeyRef& key) { entries_[entry].key = key; }
@@ -52,6 +54,7 @@ class KeptWrite {
   std::vector<std::string> bytes_;  // of keys and records, in turn
   std::vector<RangeEntry> entries_;
   std::vector<Stamp> follows_;
+  std::vector<Basis> bases_;
 };
 
 }  // namespace kindred

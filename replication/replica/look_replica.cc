@@ -34,9 +34,12 @@ LookReplica::LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
       loads_(loads),
       turns_(turns),
       writes_(core.config.shard_index, IdKind::kLookedWrite, core.config.id_seed),
-      late_(core, replica, [this](NodeId from, const LookedWrite& message, Now now) {
-        on_write(from, message, now);
-      }) {}
+      late_(core, replica,
+            [this](NodeId from, const LookedWrite& message, Now now) {
+              on_write(from, message, now);
+            }),
+      proposals_(core, turns,
+                 [this](const Proposals::Write& write, Now now) { store_agreed(write, now); }) {}
 
 void LookReplica::refuse(NodeId to, MessageId id, FetchStatus status) {
   LookReply reply;
@@ -58,18 +61,22 @@ void LookReplica::on_look(NodeId from, const Look& message, Now now) {
       agreed != Replica::Agreement::kSame) {
     return refuse(from, message.id, Replica::fetch_status(agreed));
   }
-  Asked asked{from, message.id, message.epoch, message.dot, message.gap, {}};
+  Asked asked{from, message.id, message.epoch, message.dot, message.gap, now.mono_us, {}};
   for (const LookedKey& looked : message.keys) {
     asked.digests.push_back(looked.digest);
   }
   if (turns_.is_free(keys, from, now)) [[likely]] {
     return look(asked, keys, now);
   }
+  wait_for_turn(asked, keys, now);
+}
+
+void LookReplica::wait_for_turn(const Asked& asked, KeyLoads::Keys keys, Now now) {
   std::vector<KeyHolder> kept(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     kept[i].assign(keys[i]);
   }
-  turns_.wait(keys, from, now, [this, asked, kept = std::move(kept)](Now later) {
+  turns_.wait(keys, asked.from, now, [this, asked, kept = std::move(kept)](Now later) {
     KeyRefs refs;
     for (const KeyHolder& key : kept) {
       refs.push_back(core_.placed(key.ref()));
@@ -93,6 +100,11 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   }
   if (status != LoadStatus::kLoaded) {
     return refuse(asked.from, asked.id, FetchStatus::kFailed);
+  }
+  if (core_.guarded.contains_any(keys)) [[unlikely]] {
+    const bool is_over = now.mono_us > asked.came_us + core_.config.request_timeout_ms * 1000ULL;
+    return is_over || turns_.is_full() ? refuse(asked.from, asked.id, FetchStatus::kOverloaded)
+                                       : wait_for_turn(asked, keys, now);
   }
   LookReply reply;
   reply.id = asked.id;
@@ -132,7 +144,7 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
 }
 
 void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
-  if (!may_store(from, message, now)) {
+  if (!may_store(from, message)) {
     return;
   }
   const KeyRefs keys = keys_of(message.entries);
@@ -155,15 +167,43 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     }
     if (later_status != LoadStatus::kLoaded) {
       fail(kept.from, kept.message().id);
-    } else if (may_store(kept.from, kept.message(), later)) {
+    } else if (may_store(kept.from, kept.message())) {
       store(kept.from, kept.message(), of, held_then, later);
     }
     writes_.free(*waited);
   });
 }
 
-/// Says why not, else.
-bool LookReplica::may_store(NodeId from, const LookedWrite& message, Now) {
+void LookReplica::on_proposal(NodeId from, const Proposal& message, Now now) {
+  if (!core_.has_cluster()) {
+    return;
+  }
+  const bool is_outrun =
+      std::any_of(message.entries.begin(), message.entries.end(),
+                  [&](const RangeEntry& entry) { return core_.told(entry.key) > message.dot; });
+  const bool may_guard =
+      check(from, message).status == AckStatus::kStored &&
+      replica_.held_status(message.entries.front().key.partition) == AckStatus::kStored &&
+      (!is_outrun || KINDRED_BUG(outrun_copy_guards));
+  proposals_.on_proposal(from, message, may_guard, now);
+}
+
+/// Without its coordinator. Where it fails, Proposals asks again.
+void LookReplica::store_agreed(const Proposals::Write& write, Now now) {
+  loads_.load(
+      placed_keys(core_, write->message()), now,
+      [this, write](LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held, Now later) {
+        if (status == LoadStatus::kLoaded && core_.takes_writes()) {
+          ++core_.metrics.transactions_recovered;
+          LookedWrite agreed = write->message();
+          agreed.is_agreed = true;
+          store(core_.self, agreed, keys, held, later);
+        }
+      });
+}
+
+/// kStored, or why this copy takes no such write now.
+ReplicateAck LookReplica::check(NodeId from, const LookedWrite& message) {
   ReplicateAck ack;
   ack.id = message.id;
   const KeyRef& first = message.entries.front().key;
@@ -188,6 +228,12 @@ bool LookReplica::may_store(NodeId from, const LookedWrite& message, Now) {
       ack.status = AckStatus::kOverloaded;
     }
   }
+  return ack;
+}
+
+/// Says why not, else.
+bool LookReplica::may_store(NodeId from, const LookedWrite& message) {
+  const ReplicateAck ack = check(from, message);
   if (ack.status == AckStatus::kStored) {
     return true;
   }
@@ -199,10 +245,9 @@ bool LookReplica::may_store(NodeId from, const LookedWrite& message, Now) {
 /// outrun is stored like a repair, and counts for nobody: what comes after it builds on it.
 void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys keys,
                         std::span<HeldKey> held, Now now) {
-  for (size_t i = 0; i < message.follows.size(); ++i) {
-    const bool is_late = message.follows[i] > held[i].state.context.stamp_of(message.dot.actor) + 1;
-    if (is_late && !KINDRED_BUG(change_without_its_basis)) {
-      return late_.hold(from, message, keys[i], {message.follows[i] - 1, message.dot.actor}, now);
+  for (size_t i = 0; i < message.follows.size() && from != core_.self; ++i) {
+    if (const auto basis = Replica::missing_basis(message, i, held[i])) {
+      return late_.hold(from, message, keys[i], *basis, now);
     }
   }
   ReplicateAck ack;
@@ -213,12 +258,16 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     const Dot told = core_.told(keys[i]);
     const bool is_change = !message.follows.empty() && message.follows[i] != 0;
     // Also where the copy knows the dot: it may have met it in what was computed past it.
-    const bool is_higher_told = told > message.dot && !KINDRED_BUG(outrun_write_stored);
-    ack.status = is_higher_told && !is_change
+    const bool is_higher_told = told > message.dot && !proposals_.has_guarded(message.dot) &&
+                                !KINDRED_BUG(outrun_write_stored);
+    ack.status = is_higher_told && !is_change && !message.is_agreed
                      ? AckStatus::kOutrun
                      : replica_.read(keys[i], message.entries[i].record, &incoming[i], now);
     if (ack.status != AckStatus::kStored) {
       ack.highest = is_higher_told ? told : replica_.flush_dot();
+      if (message.is_agreed && message.dot.stamp <= core_.dead().up_to(keys[i])) {
+        proposals_.note_stored(message.dot, now);  // it is dead
+      }
       return acknowledge(from, ack);
     }
     is_outrun = is_outrun || is_higher_told;
@@ -232,17 +281,19 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
   writing.ack.durability = replica_.promised(message.durability);
   for (size_t i = 0; i < keys.size(); ++i) {
     const StoreStatus status =
-        store_one(message, i, keys[i], held[i], incoming[i], writing.id, now);
+        replica_.store_entry(message, i, keys[i], held[i], incoming[i], writing.id, now);
     writing.stores_left += status == StoreStatus::kPending ? 1 : 0;
     if (status == StoreStatus::kFailed && !KINDRED_BUG(full_disk_acks)) {
       writing.ack.status = AckStatus::kFailed;
       break;
     }
   }
+  writing.agreed = message.is_agreed ? message.dot : Dot{};
+  if (message.is_agreed) {
+    proposals_.note_storing(message.dot, now);
+  }
   if (writing.stores_left == 0) {
-    const ReplicateAck told = writing.ack;
-    writes_.free(writing);
-    acknowledge(from, told);
+    end(writing, now);
   }
   for (const KeyRef& key : keys) {
     core_.news.note_arrival(key, message.dot.stamp, now);
@@ -250,20 +301,14 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
   }
 }
 
-StoreStatus LookReplica::store_one(const LookedWrite& message, size_t index, const KeyRef& key,
-                                   HeldKey& held, const Replica::Incoming& incoming,
-                                   StoreToken token, Now now) {
-  const bool is_change = !message.follows.empty() && message.follows[index] != 0;
-  if (is_change) {
-    return replica_.join_change(key, held, incoming.state, message.dot, message.durability, token,
-                                now);
-  }
-  held.take_whole();
-  return replica_.merge_in(key, held.state, incoming, message.entries[index].record,
-                           message.durability, token, now);
+void LookReplica::end(Writing& writing, Now now) {
+  const Dot stored = writing.ack.status == AckStatus::kFailed ? Dot{} : writing.agreed;
+  acknowledge(writing.from, writing.ack);
+  writes_.free(writing);
+  proposals_.note_stored(stored, now);
 }
 
-void LookReplica::on_stored(uint64_t id, bool ok, Now) {
+void LookReplica::on_stored(uint64_t id, bool ok, Now now) {
   Writing* writing = writes_.find(id);
   if (writing == nullptr) {
     return;
@@ -274,8 +319,7 @@ void LookReplica::on_stored(uint64_t id, bool ok, Now) {
     writing->ack.status = AckStatus::kFailed;
   }
   if (--writing->stores_left == 0) {
-    acknowledge(writing->from, writing->ack);
-    writes_.free(*writing);
+    end(*writing, now);
   }
 }
 

@@ -11,6 +11,7 @@
 #include "replication/replica/kept_write.h"
 #include "replication/replica/late_writes.h"
 #include "replication/replica/look_turns.h"
+#include "replication/replica/proposals.h"
 #include "replication/replica/replica.h"
 
 namespace kindred {
@@ -23,11 +24,14 @@ class LookReplica {
 
   void on_look(NodeId from, const Look& message, Now now);
   void on_write(NodeId from, const LookedWrite& message, Now now);
+  void on_proposal(NodeId from, const Proposal& message, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   /// Changes that wait for what they change.
   LateWrites& late_writes() { return late_; }
   const LateWrites& late_writes() const { return late_; }
-  size_t in_flight() const { return writes_.size(); }
+  Proposals& proposals() { return proposals_; }
+  const Proposals& proposals() const { return proposals_; }
+  size_t in_flight() const { return writes_.size() + proposals_.size(); }
 
  private:
   /// A look without its keys.
@@ -37,6 +41,7 @@ class LookReplica {
     Epoch epoch = 0;
     Dot dot;
     Stamp gap = 0;
+    uint64_t came_us = 0;
     boost::container::small_vector<Digest, 1> digests;
   };
   /// A write that waits for the engine.
@@ -45,23 +50,29 @@ class LookReplica {
     NodeId from = 0;
     KeptWrite kept;    // until it is stored
     ReplicateAck ack;  // as it is being stored
+    Dot agreed;        // zero: the write was not voted on
     uint16_t partition = 0;
     size_t stores_left = 0;
     void reset() { stores_left = 0; }
     void let_go() { kept.let_go(); }
   };
 
+  void wait_for_turn(const Asked& asked, KeyLoads::Keys keys, Now now);
   void look(const Asked& asked, KeyLoads::Keys keys, Now now);
   void answer(const Asked& asked, LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held,
               Now now);
   void refuse(NodeId to, MessageId id, FetchStatus status);
-  [[nodiscard]] bool may_store(NodeId from, const LookedWrite& message, Now now);
+  [[nodiscard]] ReplicateAck check(NodeId from, const LookedWrite& message);
+  [[nodiscard]] bool may_store(NodeId from, const LookedWrite& message);
+  void store_agreed(const Proposals::Write& write, Now now);
   void store(NodeId from, const LookedWrite& message, KeyLoads::Keys keys, std::span<HeldKey> held,
              Now now);
-  [[nodiscard]] StoreStatus store_one(const LookedWrite& message, size_t index, const KeyRef& key,
-                                      HeldKey& held, const Replica::Incoming& incoming,
-                                      StoreToken token, Now now);
-  void acknowledge(NodeId to, const ReplicateAck& ack) { core_.ports.send(to, ack); }
+  void end(Writing& writing, Now now);
+  void acknowledge(NodeId to, const ReplicateAck& ack) {
+    if (to != core_.self) {
+      core_.ports.send(to, ack);
+    }
+  }
   void fail(NodeId to, MessageId id) {
     ReplicateAck ack;
     ack.id = id;
@@ -75,6 +86,7 @@ class LookReplica {
   LookTurns& turns_;
   OpTable<Writing> writes_;
   LateWrites late_;
+  Proposals proposals_;
 };
 
 }  // namespace kindred

@@ -6,7 +6,7 @@ namespace kindred {
 
 /// When the last write that others were told of is not waited for any more; 0: there is none.
 uint64_t LookTurns::taken_until(KeyLoads::Keys keys, NodeId by, Now now) const {
-  uint64_t until_us = 0;
+  uint64_t until_us = core_.guarded.contains_any(keys) ? now.mono_us + ToldStamps::kPatienceUs : 0;
   for (const KeyRef& key : keys) {
     const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
     if (told != nullptr && told->is_awaited && told->by != by) {

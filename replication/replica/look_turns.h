@@ -21,9 +21,9 @@ class LookTurns {
 
   /// Whether `by` may look now: no other node is about to write one of the keys.
   bool is_free(KeyLoads::Keys keys, NodeId by, Now now) const {
-    return core_.told_stamps.empty() || waiting_.size() >= kWaitingMax ||
-           taken_until(keys, by, now) == 0;
+    return core_.told_stamps.empty() || is_full() || taken_until(keys, by, now) == 0;
   }
+  bool is_full() const { return waiting_.size() >= kWaitingMax; }
   /// Where it may not: calls `then` once it may, in a later step.
   void wait(KeyLoads::Keys keys, NodeId by, Now now, Then then);
   /// The copy holds the write: those that waited for it go on.

@@ -212,9 +212,34 @@ StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incomi
                       token, now);
 }
 
-StoreStatus Replica::join_change(const KeyRef& key, HeldKey& held, const State& change,
-                                 const Dot& dot, Durability durability, StoreToken token, Now now) {
-  durability = durability_of(durability);
+std::optional<Dot> Replica::missing_basis(const LookedWrite& write, size_t index,
+                                          const HeldKey& held) {
+  const CausalContext& known = held.state.context;
+  if (write.follows[index] > known.stamp_of(write.dot.actor) + 1 &&
+      !KINDRED_BUG(change_without_its_basis)) {
+    return Dot{write.follows[index] - 1, write.dot.actor};
+  }
+  for (const Basis& basis : write.bases) {
+    if (basis.entry == index && !known.vector_covers(basis.dot) &&
+        !KINDRED_BUG(change_without_others_writes)) {
+      return basis.dot;
+    }
+  }
+  return std::nullopt;
+}
+
+/// A change without its basis merges as any state does: its dots stay single ones.
+StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const KeyRef& key,
+                                 HeldKey& held, const Incoming& incoming, StoreToken token,
+                                 Now now) {
+  if (write.follows.empty() || write.follows[index] == 0 || missing_basis(write, index, held)) {
+    held.take_whole();
+    return merge_in(key, held.state, incoming, write.entries[index].record, write.durability, token,
+                    now);
+  }
+  const State& change = incoming.state;
+  const Dot& dot = write.dot;
+  const Durability durability = durability_of(write.durability);
   if (held.large != nullptr && held.large->takes(change)) {
     return core_.commit_change(key, *held.large, change, dot, durability, token, now);
   }

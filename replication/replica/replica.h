@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <span>
 #include <string>
 
@@ -52,10 +53,13 @@ class Replica {
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
-  /// The same of a change, on which the copy has what it changes. `dot`: the write's.
-  [[nodiscard]] StoreStatus join_change(const KeyRef& key, HeldKey& held, const State& change,
-                                        const Dot& dot, Durability durability, StoreToken token,
+  /// The same of an entry of a write, which may be a change of a large collection.
+  [[nodiscard]] StoreStatus store_entry(const LookedWrite& write, size_t index, const KeyRef& key,
+                                        HeldKey& held, const Incoming& incoming, StoreToken token,
                                         Now now);
+  /// Of an entry that is a change: something that it was computed on, and the copy lacks.
+  static std::optional<Dot> missing_basis(const LookedWrite& write, size_t index,
+                                          const HeldKey& held);
 
  private:
   /// Tasks that may wait for the engine; beyond, peers are told that this node is overloaded.

@@ -35,7 +35,7 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       turns_(core_),
       replica_(core_),
       look_replica_(core_, replica_, loads_, turns_),
-      coordinator_(core_, replica_, loads_, turns_),
+      coordinator_(core_, replica_, loads_, turns_, look_replica_.proposals()),
       fill_(core_),
       departure_(core_, coordinator_),
       handoff_(core_, replica_),
@@ -65,6 +65,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
     split_copies(known_before);
   }
   if (is_first && core_.config.has_run_before) {
+    look_replica_.proposals().forget_up_to(stamp_at_ms(now.cluster_ms + ShardCore::kToldAheadMs));
     for (uint32_t p = 0; p < core_.copies.size(); ++p) {
       core_.reckon_with_told(static_cast<uint16_t>(p), now.cluster_ms);
     }
@@ -436,6 +437,7 @@ void Shard::tick(Now now) {
   core_.budget.tick(now.mono_us);
   core_.large_keys.keep_within(core_.config.large_bytes_max);
   look_replica_.late_writes().tick(now);
+  look_replica_.proposals().tick(now);
   turns_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
@@ -470,9 +472,10 @@ bool Shard::may_go() const {
 
 bool Shard::needs_tick() const {
   return !turns_.idle() || look_replica_.late_writes().active() || !coordinator_.idle() ||
-         !scanner_.idle() || fill_.active() || departure_.active() || sweep_.active() ||
-         handoff_.active() || tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
-         core_.large_keys.may_have_grown() || (core_.has_cluster() && reaper_.active());
+         look_replica_.proposals().size() != 0 || !scanner_.idle() || fill_.active() ||
+         departure_.active() || sweep_.active() || handoff_.active() || tree_keeper_.active() ||
+         anti_entropy_.active() || waits_.active() || core_.large_keys.may_have_grown() ||
+         (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.

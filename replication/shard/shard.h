@@ -67,6 +67,11 @@ class Shard {
   void set_skills(NodeId peer, PeerSkills skills) { core_.set_skills(peer, skills); }
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.
   void drain() { core_.draining = true; }
+  /// Whether writes may still come whose requests are answered: hints, or votes that are overdue.
+  bool has_late_writes() const {
+    return core_.hints.pending_count() != 0 ||
+           core_.guarded.any_of([](const GuardedKeys::Guard& guard) { return guard.is_overdue; });
+  }
   /// Before a restart: other replicas coordinate, as long as there are any, and have the hints.
   void yield() {
     core_.yields = true;
@@ -213,6 +218,8 @@ class Shard {
   void receive_one(NodeId from, const Look& message, Now now);
   void receive_one(NodeId from, const LookReply& message, Now now);
   void receive_one(NodeId from, const LookedWrite& message, Now now);
+  void receive_one(NodeId from, const Proposal& message, Now now);
+  void receive_one(NodeId from, const Votes& message, Now now);
   void receive_one(NodeId from, const Await& message, Now now);
   void receive_one(NodeId from, const Wake& message, Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);

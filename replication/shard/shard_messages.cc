@@ -128,6 +128,14 @@ void Shard::receive_one(NodeId from, const LookedWrite& message, Now now) {
   look_replica_.on_write(from, message, now);
 }
 
+void Shard::receive_one(NodeId from, const Proposal& message, Now now) {
+  look_replica_.on_proposal(from, message, now);
+}
+
+void Shard::receive_one(NodeId from, const Votes& message, Now now) {
+  look_replica_.proposals().on_votes(from, message, now);
+}
+
 void Shard::receive_one(NodeId from, const Await& message, Now now) {
   waits_.on_await(from, message, now);
 }

@@ -56,9 +56,8 @@ bool TypeOrder::stands_before(const Sibling& a, const Sibling& b) const {
     return first != second ? first < second : a.dot > b.dot;
   }
   if (type == kTypeList) {
-    const std::string first = place_of(a);
-    const std::string second = place_of(b);
-    return first != second ? first < second : a.dot > b.dot;
+    const int order = compare_places(a, b);
+    return order != 0 ? order < 0 : a.dot > b.dot;
   }
   return NameOrder::stands_before(a, b);
 }

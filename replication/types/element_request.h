@@ -83,7 +83,7 @@ struct ElementRequest {
   uint8_t type = kTypeHash;  // of kPutVersion, kRemoveVersion: kTypeString, that of the key
   int64_t integer = 0;
   uint64_t cursor = 0;  // kPage; of kPick and kTake the number from which chance grows; options
-  std::vector<std::string_view> arguments;
+  std::vector<std::string_view> arguments = {};
 
   bool writes() const { return what >= What::kPut; }
   /// It names versions of a field, as DPUT and DDEL do.

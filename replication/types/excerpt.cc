@@ -11,6 +11,7 @@
 #include "replication/types/list_places.h"
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
+#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -247,8 +248,8 @@ bool Excerpt::add(const Operation& operation) {
 }
 
 bool Excerpt::add(const ElementRequest& request) {
-  const bool is_of_versions = ElementRequest::is_of_versions(request.what);
-  if ((request.type != all_.type() && !is_of_versions) || request.what == What::kReplace) {
+  const bool fits_any_type = ElementRequest::is_of_versions(request.what);
+  if ((request.type != all_.type() && !fits_any_type) || request.what == What::kReplace) {
     return true;
   }
   if (all_.type() == kTypeStream) {
@@ -301,7 +302,7 @@ bool Excerpt::add_action(const TransactionProgram::Action& action) {
   }
   const Operation& operation = action.operation;
   if (operation.kind != OpKind::kRead) {
-    return add(operation);
+    return !is_of_versions(operation) && add(operation);
   }
   ElementRequest request;
   return operation.has_flag(op_flag::kWantAnswer) &&

@@ -36,9 +36,9 @@ PushedPlace pushed_place(const Sibling& sibling) {
   size_t at = 0;
   place[at++] = static_cast<char>(kind);
   for (const uint64_t number : {dot.stamp ^ inverted, dot.actor ^ inverted}) {
-    for (int shift = 56; shift >= 0; shift -= 8) {
-      place[at++] = static_cast<char>(number >> shift);
-    }
+    const uint64_t highest_first = __builtin_bswap64(number);
+    std::memcpy(&place[at], &highest_first, sizeof highest_first);
+    at += sizeof highest_first;
   }
   return place;
 }
@@ -166,6 +166,13 @@ std::string place_of(const Sibling& sibling) {
   }
   const PushedPlace place = pushed_place(sibling);
   return {place.data(), place.size()};
+}
+
+int compare_places(const Sibling& a, const Sibling& b) {
+  if (is_placed(kind_of(a)) || is_placed(kind_of(b))) {
+    return place_of(a).compare(place_of(b));
+  }
+  return std::memcmp(pushed_place(a).data(), pushed_place(b).data(), sizeof(PushedPlace));
 }
 
 std::string place_between(std::string_view before, std::string_view behind, ListEnd nearer) {

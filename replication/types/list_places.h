@@ -38,6 +38,8 @@ inline constexpr size_t kPlaceBytesMax = 255;
 [[nodiscard]] bool is_pushed(const Sibling& sibling, ListEnd end);
 /// Its place. Pushed ones without a dot stand before or behind all others.
 [[nodiscard]] std::string place_of(const Sibling& sibling);
+/// Below, at or above 0, as their places compare.
+[[nodiscard]] int compare_places(const Sibling& a, const Sibling& b);
 /// The shortest place between two. `nearer`: the neighbour that it is closer to, so that others fit
 /// between it and the other one.
 [[nodiscard]] std::string place_between(std::string_view before, std::string_view behind,

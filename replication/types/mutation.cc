@@ -260,4 +260,38 @@ Mutation mutate(const Operation& operation, const State& state, const Sibling* o
   }
 }
 
+bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,
+                    State* state) {
+  if (mutation.effect == Mutation::Effect::kState) {
+    *state = std::move(*mutation.state);
+    state->context.raise(dot.actor, dot.stamp);
+    return true;
+  }
+  state->round = 0;
+  if (mutation.effect == Mutation::Effect::kElements) {
+    apply_elements(*state, dot, std::move(mutation.elements));
+    return true;
+  }
+  if (mutation.effect == Mutation::Effect::kKeepSiblings) {
+    const Stamp living = living_strings(*state, now_ms);
+    const Stamp top = state->highest_stamp();
+    if (living == 0 || top >= dot.stamp || dot.stamp - top < living) {
+      return false;
+    }
+    apply_expiry(*state, dot.actor, dot.stamp - living + 1, mutation.expire_at_ms, now_ms);
+    return true;
+  }
+  NewVersion version;
+  version.dot = dot;
+  version.value = mutation.value;
+  version.expire_at_ms = mutation.expire_at_ms;
+  const NewVersion* written = mutation.effect == Mutation::Effect::kRegister ? &version : nullptr;
+  if (keyspace == nullptr || keyspace->has_registers) {
+    apply_register(*state, dot, written);
+  } else {
+    apply_put(*state, context_of_read(*state), dot, written);
+  }
+  return true;
+}
+
 }  // namespace kindred

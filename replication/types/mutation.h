@@ -2,9 +2,11 @@
 
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <memory>
 
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
+#include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
 
 namespace kindred {
@@ -22,11 +24,13 @@ struct Mutation {
     kDelete,        // a register delete
     kKeepSiblings,  // every live sibling again, under a new dot, with `expire_at_ms`
     kElements,      // what `elements` says
+    kState,         // `state`, whose versions have their dots already
   };
   Effect effect = Effect::kNothing;
   Value value;
   uint64_t expire_at_ms = 0;
   ElementsWrite elements;
+  std::shared_ptr<State> state;
   Outcome outcome;  // what the client is told once the write is through
 };
 
@@ -49,5 +53,11 @@ struct MutationLimits {
 /// shown of `state`, null where nothing lives. What it comes to for a collection is Workspace's.
 [[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
                               uint64_t now_ms, const MutationLimits& limits);
+
+/// Makes of what was read what is written, under `dot`. `keyspace` may be null. False where there
+/// is no room below the dot: of several versions that get a new expiry each needs a stamp of its
+/// own.
+[[nodiscard]] bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation,
+                                  uint64_t now_ms, State* state);
 
 }  // namespace kindred

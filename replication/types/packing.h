@@ -50,6 +50,8 @@ class Taker {
   }
   std::string_view take_bytes() { return take_bytes(take<uint32_t>()); }
   std::string_view take_rest() { return take_bytes(rest_.size()); }
+  /// Unless it holds, what was read is malformed.
+  void expect(bool holds) { ok_ = ok_ && holds; }
   bool ok() const { return ok_; }
   bool at_end() const { return rest_.empty(); }
 

@@ -22,6 +22,10 @@ class Resolution {
 
   /// Null where no version lives. Where nothing made a value of several: the newest.
   const Sibling* shown() const { return shown_; }
+  /// For a Workspace: a single string also where it has expired, as a lock is not free at once.
+  const Sibling* shown_or_expired(const State& state) const {
+    return state.siblings.size() == 1 && !has_elements(state) ? &state.siblings.front() : shown_;
+  }
   /// shown() is no version by itself: a resolver made it of several, or it stands for elements.
   bool is_made() const { return shown_ == &made_; }
   /// Several live that hold different values, and it is left to the application which counts.

@@ -1,8 +1,12 @@
 #include "replication/types/transaction.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "replication/types/action_runner.h"
 #include "replication/types/element_request.h"
 #include "replication/types/packing.h"
+#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -12,6 +16,8 @@ bool is_step(OpKind kind, Modification modification) {
   switch (kind) {
     case OpKind::kRead:
     case OpKind::kSet:
+    case OpKind::kPut:
+    case OpKind::kRemove:
       return modification == Modification::kNone;
     case OpKind::kModify:
       return (modification >= Modification::kSet && modification <= Modification::kBitfield) ||
@@ -45,6 +51,9 @@ bool is_as_expected(const TransactionProgram::Action& action, const Outcome& out
 
 /// Whether the operation is one that such an action may have.
 bool fits(Link link, const Operation& operation) {
+  if (is_of_versions(operation)) {
+    return link == Link::kNone;
+  }
   switch (link) {
     case Link::kNone:
     case Link::kIfSo:
@@ -81,8 +90,27 @@ void put_outcome(std::string* out, const Outcome& outcome) {
   put_bytes(out, tells_state ? found->value.bytes() : outcome.value.bytes());
 }
 
+/// In place of a code: the outcome of an action on versions follows.
+constexpr uint8_t kOfVersions = 0xff;
+
+void put_versions_outcome(std::string* out, Outcome outcome) {
+  put(out, kOfVersions);
+  put(out, outcome.needed);
+  put(out, outcome.seen);
+  put_context(out, outcome.context);
+  put_state(out, std::exchange(outcome.state, {}));
+  put_outcome(out, outcome);
+}
+
 bool take_outcome(Taker& taker, Outcome* outcome) {
-  const auto code = taker.take<uint8_t>();
+  auto code = taker.take<uint8_t>();
+  if (code == kOfVersions) {
+    outcome->needed = taker.take<uint8_t>();
+    outcome->seen = taker.take<uint8_t>();
+    outcome->context = take_context(taker);
+    outcome->state = take_state(taker);
+    code = taker.take<uint8_t>();
+  }
   const auto flags = taker.take<uint8_t>();
   outcome->code = static_cast<OutcomeCode>(code);
   outcome->has_value = (flags & 1U) != 0;
@@ -106,6 +134,95 @@ bool take_outcome(Taker& taker, Outcome* outcome) {
   }
   return taker.ok() && code <= static_cast<uint8_t>(OutcomeCode::kMembersTooOld);
 }
+
+/// One run of a program's actions.
+class ProgramRun {
+ public:
+  ProgramRun(std::span<const TransactionInput> inputs, const MutationTime& time,
+             const MutationLimits& limits, VersionActions* versions)
+      : limits_(limits), versions_(versions) {
+    for (const TransactionInput& input : inputs) {
+      workspaces_.emplace_back(*input.state, input.old, time, input.ttl_ms, Sight::kQuorum,
+                               input.beside);
+      keys_.push_back({input.conflicting});
+    }
+  }
+
+  /// False where nothing of the program is to be written; `whole` says why.
+  bool run(const TransactionProgram::Action& action, Outcome* whole) {
+    Key& key = keys_[action.key];
+    if (is_of_versions(action.operation)) {
+      if (versions_ == nullptr) {
+        whole->code = OutcomeCode::kStorageFailed;
+        return false;
+      }
+      run_on_versions(action);
+    } else if (key.conflicting != 0) {
+      whole->code = OutcomeCode::kConflict;
+      whole->needed = 1;
+      whole->seen = static_cast<uint8_t>(std::min<size_t>(key.conflicting, UINT8_MAX));
+      return false;
+    } else {
+      const Outcome outcome = runner_.run(action);
+      if (!is_as_expected(action, outcome)) {
+        return false;
+      }
+      put_outcome(&outcomes_, outcome);
+      key.has_siblings = key.has_siblings && (keeps_siblings(action) || !outcome.applied);
+      copied_ += copied_bytes(action, workspaces_[action.key]);
+    }
+    whole->has_value = copied_ > TransactionProgram::kCopiedBytesMax;
+    return !whole->has_value;
+  }
+
+  void finish(TransactionResult* result) {
+    result->outcome.applied = true;
+    result->outcome.has_value = true;
+    result->outcome.value = Value::copied(outcomes_);
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      result->writes[i] =
+          versions_ == nullptr ? take_write(i) : versions_->result(i, take_write(i));
+    }
+    result->end_moved_ms = end_moved_ms_;
+  }
+
+ private:
+  struct Key {
+    size_t conflicting = 0;
+    bool has_siblings = true;  // no action has replaced them
+  };
+
+  void run_on_versions(const TransactionProgram::Action& action) {
+    const size_t before = outcomes_.size();
+    put_versions_outcome(
+        &outcomes_, versions_->run(action.key, take_write(action.key), action.operation, limits_));
+    workspaces_[action.key] = versions_->workspace(action.key);
+    const Resolution& shown = *versions_->resolution(action.key);
+    keys_[action.key] = {shown.is_open() ? shown.living() : 0};
+    copied_ += outcomes_.size() - before + workspaces_[action.key].copied_bytes();
+  }
+
+  Mutation take_write(size_t key) {
+    Mutation write = workspaces_[key].result();
+    if (write.effect == Mutation::Effect::kRegister && keys_[key].has_siblings) {
+      write.effect = Mutation::Effect::kKeepSiblings;
+    }
+    const uint64_t end_ms = workspaces_[key].end_moved_ms();
+    if (end_ms != 0 && (end_moved_ms_ == 0 || end_ms < end_moved_ms_)) {
+      end_moved_ms_ = end_ms;
+    }
+    return write;
+  }
+
+  const MutationLimits& limits_;
+  VersionActions* versions_;
+  std::vector<Workspace> workspaces_;
+  std::vector<Key> keys_;
+  ActionRunner runner_{workspaces_, limits_};
+  std::string outcomes_;
+  size_t copied_ = 0;
+  uint64_t end_moved_ms_ = 0;
+};
 
 }  // namespace
 
@@ -145,6 +262,9 @@ std::string encode_program(const TransactionProgram& program) {
     put(&bytes, action.expire_at_ms);
     put(&bytes, action.integer);
     put_bytes(&bytes, action.value.bytes());
+    if (is_of_versions(action)) {
+      put_context(&bytes, action.context);
+    }
   }
   return bytes;
 }
@@ -181,6 +301,9 @@ bool decode_program(std::string_view bytes, TransactionProgram* program) {
     action.expire_at_ms = taker.take<uint64_t>();
     action.integer = taker.take<int64_t>();
     action.value = Value::borrowed(taker.take_bytes());
+    if (is_of_versions(action)) {
+      action.context = take_context(taker);
+    }
     if (key >= key_count || !is_step(action.kind, action.modification) || !fits(link, action)) {
       return false;
     }
@@ -201,49 +324,22 @@ bool decode_action_outcomes(std::string_view bytes, std::vector<Outcome>* outcom
 
 TransactionResult run_program(const TransactionProgram& program,
                               std::span<const TransactionInput> inputs, const MutationTime& time,
-                              const MutationLimits& limits) {
+                              const MutationLimits& limits, VersionActions* versions) {
   TransactionResult result;
   result.writes.resize(program.keys.size());
-  std::vector<Workspace> workspaces;
   for (size_t i = 0; i < program.keys.size(); ++i) {
     const TransactionProgram::Key& key = program.keys[i];
     if (key.is_watched && key.expected != witness(*inputs[i].state, time.now_ms)) {
       return result;
     }
-    workspaces.emplace_back(*inputs[i].state, inputs[i].old, time, inputs[i].ttl_ms, Sight::kQuorum,
-                            inputs[i].beside);
   }
-  std::string outcomes;
-  size_t copied = 0;
-  ActionRunner runner(workspaces, limits);
-  std::vector<bool> has_siblings(program.keys.size(), true);
+  ProgramRun run(inputs, time, limits, versions);
   for (const TransactionProgram::Action& action : program.actions) {
-    const Outcome outcome = runner.run(action);
-    if (!is_as_expected(action, outcome)) {
-      return result;
-    }
-    put_outcome(&outcomes, outcome);
-    has_siblings[action.key] = has_siblings[action.key] && keeps_siblings(action);
-    copied += copied_bytes(action, workspaces[action.key]);
-    if (copied > TransactionProgram::kCopiedBytesMax) {
-      result.outcome.has_value = true;
+    if (!run.run(action, &result.outcome)) {
       return result;
     }
   }
-  result.outcome.applied = true;
-  result.outcome.has_value = true;
-  result.outcome.value = Value::copied(outcomes);
-  for (size_t i = 0; i < workspaces.size(); ++i) {
-    Mutation& write = result.writes[i];
-    write = workspaces[i].result();
-    if (write.effect == Mutation::Effect::kRegister && has_siblings[i]) {
-      write.effect = Mutation::Effect::kKeepSiblings;
-    }
-    const uint64_t end_ms = workspaces[i].end_moved_ms();
-    if (end_ms != 0 && (result.end_moved_ms == 0 || end_ms < result.end_moved_ms)) {
-      result.end_moved_ms = end_ms;
-    }
-  }
+  run.finish(&result);
   return result;
 }
 

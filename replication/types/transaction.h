@@ -12,6 +12,8 @@
 
 namespace kindred {
 
+class VersionActions;
+
 /// Stands for what a client sees of a key: its floor and the dots of its live siblings. Another one
 /// means that the key was written, or expired, in between (WATCH).
 [[nodiscard]] uint64_t witness(const State& state, uint64_t now_ms);
@@ -22,6 +24,9 @@ struct TransactionProgram {
   static constexpr size_t kKeysMax = 256;
   /// By commands that change a part of a value, as nothing else runs meanwhile.
   static constexpr size_t kCopiedBytesMax = size_t{64} << 20;
+  /// As the operation's integer: it has lost against other writes before, and comes again at once
+  /// if it does so now.
+  static constexpr int64_t kWillTryAgain = 1;
 
   struct Key {
     KeyRef ref;  // its partition is the operation's
@@ -47,7 +52,7 @@ struct TransactionProgram {
   };
   struct Action {
     size_t key = 0;  // which of the keys
-    /// kRead, kSet or kModify, without key and quorum. The value is borrowed.
+    /// kRead, kSet, kModify, kPut or kRemove, without key and quorum. The value is borrowed.
     Operation operation;
     Link link = Link::kNone;
     /// Of a script, which has run already: whether it saw this applied. Where it comes to anything
@@ -70,6 +75,7 @@ struct TransactionInput {
   const Sibling* old = nullptr;
   uint64_t ttl_ms = 0;
   Beside beside = {};
+  size_t conflicting = 0;  // so many versions live of which nothing makes one value
 };
 struct TransactionResult {
   /// `applied` is false where a key has moved or an action was not as expected, or, with
@@ -79,9 +85,11 @@ struct TransactionResult {
       writes;                 // of each key: what the actions leave, over everything that was read
   uint64_t end_moved_ms = 0;  // as Workspace tells; the earliest
 };
+/// `versions`: needed where an action is_of_versions().
 [[nodiscard]] TransactionResult run_program(const TransactionProgram& program,
                                             std::span<const TransactionInput> inputs,
-                                            const MutationTime& time, const MutationLimits& limits);
+                                            const MutationTime& time, const MutationLimits& limits,
+                                            VersionActions* versions = nullptr);
 
 /// Computes a kTransaction on one key, whose outcome is the whole's.
 [[nodiscard]] Mutation mutate_transaction(const Operation& operation, const State& state,

@@ -126,7 +126,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
     return failure(OutcomeCode::kStorageFailed);
   }
   begin_write();
-  const Sibling* old = value();
+  Sibling large;  // whose type is known without a look at each element
+  large.type = beside_.type;
+  const Sibling* old = beside_.count > 0 ? &large : value();
   const bool is_there = old != nullptr;
   const bool replaces = request.what == ElementRequest::What::kReplace;
   if (request.type == kTypeString) {
@@ -239,6 +241,7 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
   replaces_ = replaces_ || (!is_of_elements_ && mutation.effect != Effect::kKeepSiblings);
   switch (mutation.effect) {
     case Effect::kNothing:
+    case Effect::kState:
     case Effect::kElements:  // is what all come to
       break;
     case Effect::kRegister: {

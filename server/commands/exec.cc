@@ -2,6 +2,7 @@
 // nothing. After WATCH there is no other way. Any other queue is sent like a pipeline
 // (session_transaction.cc).
 #include <algorithm>
+#include <deque>
 #include <memory>
 #include <set>
 #include <string>
@@ -14,6 +15,7 @@
 #include "replication/types/transaction.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
+#include "server/commands/queue_draft.h"
 #include "server/commands/stages.h"
 
 namespace kindred {
@@ -33,12 +35,32 @@ constexpr std::string_view kSeveralLayers =
 /// Larger queues run as one only after WATCH: one message carries them, and one step runs them.
 constexpr size_t kBytesAsOneMax = size_t{16} << 20;
 constexpr size_t kCommandsAsOneMax = 4096;
+/// How long a queue may be drafted again because others write its keys.
+constexpr uint64_t kDraftingUsMax = 5'000'000;
 
 /// Writes the head of the reply; the session then runs the queue, whose replies follow.
 void start_transaction(Call& call) {
   Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
   transaction.run(call.slot().suppressed);
+}
+
+/// True where a read has failed or a watched key has moved: EXEC is answered then. The watched keys
+/// were read first.
+bool ends_by_reads(Call& call, std::span<const Outcome> reads,
+                   std::span<const WatchedKey> watched) {
+  bool ends =
+      std::ranges::any_of(reads, [&call](const Outcome& read) { return call.failed(read); });
+  for (size_t i = 0; i < watched.size() && !ends; ++i) {
+    ends = witness(reads[i].state, call.now_ms()) != watched[i].witness;
+    if (ends) {
+      call.reply().null_array();
+    }
+  }
+  if (ends) {
+    call.session().transaction().clear();
+  }
+  return ends;
 }
 
 /// EXEC of a queue that touches no key: it runs if no watched key has moved.
@@ -54,19 +76,9 @@ class CheckThenRun final : public Stages {
       read.flags = op_flag::kWantState;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      Transaction& transaction = answered.session().transaction();
-      if (any_failed(answered, outcomes, false)) {
-        transaction.clear();
-        return;
+      if (!ends_by_reads(answered, outcomes, watched_)) {
+        start_transaction(answered);
       }
-      for (size_t i = 0; i < outcomes.size(); ++i) {
-        if (witness(outcomes[i].state, answered.now_ms()) != watched_[i].witness) {
-          transaction.clear();
-          answered.reply().null_array();
-          return;
-        }
-      }
-      start_transaction(answered);
     });
   }
 
@@ -89,14 +101,12 @@ class RunAsOne final : public Stages {
         std::ranges::all_of(program_.actions, [this](const TransactionProgram::Action& step) {
           return step.operation.key.database == keys_.front().database;
         });
-    if (watched_.empty() && (!is_recorded || program_.actions.size() < 2)) {
-      start_transaction(call);
-      return;
-    }
     if (!is_recorded) {
-      session.transaction().clear();
-      call.error("EXECABORT Transaction discarded: a command of its can't run after WATCH");
-      return;
+      began_us_ = call.service().mono_us();
+      return QueueDraft::suits(session.transaction()) ? read_keys(call) : run_apart(call);
+    }
+    if (watched_.empty() && program_.actions.size() < 2) {
+      return start_transaction(call);
     }
     name_keys();
     const std::string program = encode_program(program_);
@@ -104,9 +114,13 @@ class RunAsOne final : public Stages {
     request.kind = OpKind::kModify;
     request.modification = Modification::kTransaction;
     request.key = program_.keys.front().ref;
+    request.value = Value::borrowed(program);
+    write(call, std::move(request));
+  }
+
+  void write(Call& call, Operation request) {
     key_ = request.key.key;
     request.key.key = key_;
-    request.value = Value::borrowed(program);
     ask_one(call, request,
             [this](Call& answered, std::vector<Outcome>& outcomes) { tell(answered, outcomes); });
   }
@@ -138,10 +152,14 @@ class RunAsOne final : public Stages {
   void tell(Call& call, std::vector<Outcome>& outcomes) {
     Transaction& transaction = call.session().transaction();
     std::vector<Outcome> steps;
-    if (any_failed(call, outcomes, false)) {
+    if (outcomes.front().code == OutcomeCode::kMembersTooOld && watched_.empty()) {
+      start_transaction(call);
+    } else if (any_failed(call, outcomes, false)) {
       transaction.clear();
     } else if (!outcomes.front().applied && outcomes.front().has_value) {
       run_in_parts(call);
+    } else if (draft_ != nullptr) {
+      tell_drafted(call, outcomes.front());
     } else if (!outcomes.front().applied) {
       transaction.clear();
       call.reply().null_array();
@@ -153,6 +171,63 @@ class RunAsOne final : public Stages {
       transaction.set_answers(std::move(steps));
       start_transaction(call);
     }
+  }
+
+  /// For a draft: the first time, and whenever they have changed.
+  void read_keys(Call& call) {
+    std::vector<Operation> reads(keys_.size());
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      reads[i].key = keys_[i];
+      reads[i].flags = op_flag::kWantState | op_flag::kWantResolved;
+    }
+    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+      if (!ends_by_reads(answered, outcomes, watched_)) {
+        run_draft(answered, outcomes);
+      }
+    });
+  }
+
+  void run_draft(Call& call, std::span<const Outcome> reads) {
+    draft_ = std::make_unique<QueueDraft>(call.hub());
+    draft_->keys().begin(call.now_ms());
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      draft_->keys().add(keys_[i], reads[i]);
+    }
+    const QueueDraft::End end = draft_->run(call, call.now_ms());
+    if (end == QueueDraft::End::kRun) {
+      return write(call, draft_->keys().draft().transaction(has_lost_));
+    }
+    bool fits = end == QueueDraft::End::kLacksKeys;
+    for (const std::string& name : draft_->keys().missing()) {
+      keys_.push_back(call.session().key(found_names_.emplace_back(name)));
+      fits = fits && lie_together(keys_.front(), keys_.back());
+    }
+    fits&& keys_.size() <= TransactionProgram::kKeysMax ? read_keys(call) : run_apart(call);
+  }
+
+  void tell_drafted(Call& call, const Outcome& outcome) {
+    Transaction& transaction = call.session().transaction();
+    if (!outcome.applied && call.service().mono_us() - began_us_ <= kDraftingUsMax) {
+      has_lost_ = true;
+      read_keys(call);
+    } else if (outcome.applied && draft_->keys().publish(outcome.value.bytes())) {
+      transaction.set_replies(draft_->take_replies());
+      start_transaction(call);
+    } else {
+      transaction.clear();
+      call.error(outcome.applied ? error_text::kUnreadableAnswer
+                                 : "TRYAGAIN others write the transaction's keys faster than it "
+                                   "runs, nothing was applied");
+    }
+  }
+
+  /// It can't run as one.
+  void run_apart(Call& call) {
+    if (watched_.empty()) {
+      return start_transaction(call);
+    }
+    call.session().transaction().clear();
+    call.error("EXECABORT Transaction discarded: a command of its can't run after WATCH");
   }
 
   /// It was too much for one step of a shard.
@@ -170,6 +245,11 @@ class RunAsOne final : public Stages {
   std::vector<KeyRef> keys_;  // views of the watched ones, or of the queue
   std::vector<WatchedKey> watched_;
   TransactionProgram program_;
+  // Where the queue is no list of steps.
+  std::unique_ptr<QueueDraft> draft_;
+  std::deque<std::string> found_names_;  // of keys that commands named as they ran
+  uint64_t began_us_ = 0;
+  bool has_lost_ = false;
 };
 
 /// What a queue touches, and what is watched: each key once.

@@ -90,7 +90,8 @@ class MoveWhenThere final : public MoveElement {
  private:
   /// Redis tells the two apart.
   static void tell_timeout(Call& call) {
-    const bool might_wait = !call.session().transaction().running();
+    const bool might_wait =
+        !call.session().transaction().running() && !call.session().is_of_script();
     might_wait ? call.reply().null_array() : call.reply().null();
   }
 

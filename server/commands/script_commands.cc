@@ -175,7 +175,7 @@ bool ScriptRun::run_on_keys(Call& call, const CommandSpec& spec) {
     }
     return give_up("a script on keys of one partition can't run '" + std::string(spec.name) + "'");
   }
-  if (keys_.is_too_much()) {
+  if (keys_.draft().is_too_much()) {
     return give_up("the script changes its keys too often, or by too much");
   }
   runner.answer(place_->session->reply());

@@ -67,6 +67,7 @@ ScriptRun::ScriptRun(Call& call, RunnableScript script, std::span<const std::str
       args_(args),
       reads_only_(reads_only),
       reads_quorum_(reads_only || !call.hub().scripts().is_writer(script_.id())),
+      sequence_(call.sequence()),
       keys_(call.hub()),
       result_(call.session().resp_version()) {
   hub_.scripts().note_running(this);
@@ -81,6 +82,10 @@ ScriptRun::~ScriptRun() {
 
 /// Lets the next ones have its place and its turn.
 void ScriptRun::leave() {
+  if (reads_only_) {
+    take_sharers();
+  }
+  answer_sharers(failure(OutcomeCode::kNoQuorumWrite));  // if any are left
   if (std::exchange(is_busy_, false)) {
     const auto end_busy = [id = session_.info().id](SessionHub& hub) {
       std::erase_if(hub.scripts().busy(),
@@ -120,7 +125,7 @@ void ScriptRun::describe(ReplyWriter& reply) const {
 }
 
 bool ScriptRun::has_written() const {
-  return has_sent_write_;
+  return has_sent_write_ || is_sharer_;
 }
 
 void ScriptRun::start(Call& call) {
@@ -136,7 +141,7 @@ void ScriptRun::start(Call& call) {
     slot_ = session_.key(key_names_.front()).slot;
     line_token_ = call.own_token();
     is_in_line_ = true;
-    if (!hub_.scripts().enter_line(line_, line_token_)) {
+    if (!hub_.scripts().enter_line(line_, line_token_, this)) {
       wait_ = Wait::kLine;
       call.note_waits();
       return;
@@ -176,6 +181,7 @@ void ScriptRun::begin(Call& call) {
   }
   if (is_in_line_) {
     hub_.scripts().end_long_waits(line_);
+    sharers_max_ = hub_.scripts().line(line_).size() - 1;
   }
   // What it did before had no effect. Ends that it gives to keys begin now.
   began_ms_ = call.service().cluster_now_ms();
@@ -379,28 +385,27 @@ void ScriptRun::end_script(Call& call) {
   const bool was_killed = place_->runner->is_aborted();
   place_->runner->write_result(result_);
   if (runs_apart_ || was_killed) {
-    reply(call);
-  } else if (keys_.has_written() || keys_.size() > 1) {
+    return reply(call);
+  }
+  run_sharers();
+  if (keys_.has_written() || keys_.size() > 1) {
     // Of several keys that were read one by one, this also tells whether they belong together.
     write(call);
   } else if (keys_.size() == 1 && !reads_quorum_) {
     reads_quorum_ = true;
+    take_sharers();
     begin(call);
   } else {
+    answer_sharers({});
     publish(call);
   }
 }
 
 void ScriptRun::write(Call& call) {
   wait_ = Wait::kWrite;
-  program_ = keys_.program();
-  Operation request;
-  request.kind = OpKind::kModify;
-  request.modification = Modification::kTransaction;
-  request.key = keys_.first_key();
+  Operation request = keys_.draft().transaction(claim_.has_value());
   written_key_ = request.key.key;
   request.key.key = written_key_;
-  request.value = Value::borrowed(program_);
   asked_.assign(1, Asked{});
   asked_.front().access = hub_.access_of(request);
   asked_.front().bucket = KeyConflicts::bucket_of(request.key.hash);
@@ -415,7 +420,15 @@ void ScriptRun::write(Call& call) {
 }
 
 void ScriptRun::written(Call& call, Outcome& outcome) {
+  // What is too much for all of them may be little enough for each.
+  const bool is_too_much = outcome.code == OutcomeCode::kOk ? !outcome.applied && outcome.has_value
+                                                            : outcome.code == OutcomeCode::kTooLong;
+  if (is_too_much && !take_sharers().empty()) {
+    shares_ = has_sent_write_ = false;
+    return begin(call);
+  }
   if (outcome.code != OutcomeCode::kOk) {
+    answer_sharers(outcome);
     leave();
     static_cast<void>(call.failed(outcome));
     return;
@@ -426,10 +439,12 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
       call.error("NOQUORUM the script's writes did not come to what it saw, some may have effect");
       return;
     }
+    answer_sharers(outcome);
     publish(call);
     return;
   }
   has_sent_write_ = false;
+  take_sharers();
   if (outcome.has_value) {  // it copied too much for one step of a shard
     leave();
     call.error("ERR the script changes large values too often, nothing was applied");
@@ -499,11 +514,16 @@ void ScriptRun::number_done(Call& call, uint64_t number) {
       is_in_line_ = false;
       call.error("TRYAGAIN another script uses the key for long, nothing was applied");
     }
+  } else if (wait_ == Wait::kShared) {
+    if (!call.failed(shared_failure_)) {
+      reply(call);
+    }
   } else if (wait_ == Wait::kClaim) {
     begin(call);
   } else if (wait_ == Wait::kTurn) {
     if (is_in_line_) {
       hub_.scripts().end_long_waits(line_);
+      shares_ = false;  // its time is stale by now, and the line is another
     }
     end_if_unwanted(call);
     turn_busy_if_slow(call);

@@ -58,6 +58,7 @@ class ScriptRun final : public Task, private RunningScript {
 
   enum class Wait : uint8_t {
     kLine,     // for the scripts before it that begin with the same key
+    kShared,   // one of these has done it with its own: for its turn to reply
     kClaim,    // of another script
     kTurn,     // as it has run for a while
     kKeys,     // for keys to be read
@@ -105,6 +106,14 @@ class ScriptRun final : public Task, private RunningScript {
   void reply(Call& call);
   void leave();
 
+  // script_sharing.cc
+  void run_sharers();
+  bool may_share(const ScriptRun& first) const;
+  bool run_with(ScriptRun& first);
+  bool run_shared_command(Call& call, ScriptKeys& keys);
+  std::vector<ScriptRun*> take_sharers();
+  void answer_sharers(const Outcome& outcome);
+
   struct Asked {
     KeyRef key;
     Access access = Access::kPlain;
@@ -140,6 +149,11 @@ class ScriptRun final : public Task, private RunningScript {
   std::optional<ScriptClaims::Ticket> claim_;
   uint64_t line_ = 0;
   ClientToken line_token_ = 0;
+  uint32_t sequence_;       // of its command
+  size_t sharers_max_ = 0;  // those that were behind it in line as it began
+  bool shares_ = true;      // its transaction with others
+  bool is_sharer_ = false;  // what it did is in the draft of the first in line
+  Outcome shared_failure_;
 
   WorkerScripts::Place* place_ = nullptr;
   ScriptKeys keys_;
@@ -147,8 +161,7 @@ class ScriptRun final : public Task, private RunningScript {
   size_t missing_ = 0;
   bool is_asking_ = false;                // answers may come within the call that asks
   const CommandSpec* command_ = nullptr;  // that waits for its keys
-  std::string program_;
-  std::string written_key_;  // the operation's, which may outlive the keys
+  std::string written_key_;               // the operation's, which may outlive the keys
   std::vector<Publication> publications_;
   size_t publication_bytes_ = 0;
   size_t published_ = 0;

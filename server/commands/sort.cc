@@ -145,7 +145,7 @@ class Sort final : public Stages {
         items_.emplace_back().element = items[i];
       }
       is_of_scores_ = is_sorted_set;
-      if (is_set && (options_.store_at != 0 || answered.session().is_of_script()) &&
+      if (is_set && (options_.store_at != 0 || answered.session().is_of_lua()) &&
           !options_.is_sorted()) {
         options_.by = {};  // a set has no order that could be kept
         options_.is_alpha = true;

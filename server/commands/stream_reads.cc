@@ -61,6 +61,9 @@ class ReadStreams final : public Stages {
   }
 
   bool record_stages(Call& call) override {
+    if (is_of_group() && options_.keys > 1) {
+      return false;  // nothing is taken of any stream unless all have the group
+    }
     prepare();
     for (const uint32_t key : keys_) {
       std::string bytes;
@@ -311,7 +314,7 @@ std::optional<ReadOptions> read_options(Call& call, bool is_of_group) {
     const std::string_view word = call.arg(i);
     const size_t left = call.arg_count() - i - 1;
     if (left > 0 && is_word(word, "block")) {
-      if (call.session().is_of_script()) {
+      if (call.session().is_of_lua()) {
         call.error("ERR " + std::string(call.arg(0)) +
                    " command is not allowed with BLOCK option from scripts");
         return std::nullopt;

@@ -16,6 +16,8 @@ void WorkerFigures::add(const WorkerFigures& other) {
   shard.read_repairs_left += other.shard.read_repairs_left;
   shard.quorum_failures += other.shard.quorum_failures;
   shard.restamped_writes += other.shard.restamped_writes;
+  shard.transactions_recovered += other.shard.transactions_recovered;
+  shard.transactions_given_up += other.shard.transactions_given_up;
   shard.recomputed_modifications += other.shard.recomputed_modifications;
   shard.hedged_reads += other.shard.hedged_reads;
   shard.overload_refusals += other.shard.overload_refusals;

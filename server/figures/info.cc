@@ -244,6 +244,8 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "fallback_coordinated", shard.fallback_coordinated);
   line(out, "restamped_writes", shard.restamped_writes);
   line(out, "recomputed_modifications", shard.recomputed_modifications);
+  line(out, "transactions_recovered", shard.transactions_recovered);
+  line(out, "transactions_given_up", shard.transactions_given_up);
   line(out, "whole_copies", figures.sum.whole_copies);
   line(out, "filling_copies", figures.sum.filling_copies);
 }

@@ -69,7 +69,8 @@ std::string engine_directory(const std::string& dir, const std::string& engine, 
 
 std::string write_backup(const std::string& target, const std::string& engine,
                          const std::vector<std::unique_ptr<plugins::Engine>>& engines,
-                         std::string_view node_record, std::string_view libraries) {
+                         std::string_view node_record, std::string_view libraries,
+                         std::string_view scripts) {
   const std::string aside = target + ".part";
   std::error_code failure;
   if (fs::exists(target, failure)) {
@@ -90,6 +91,9 @@ std::string write_backup(const std::string& target, const std::string& engine,
   }
   if (error.empty()) {
     error = replace_file(aside + "/" + kLibrariesFile, libraries);
+  }
+  if (error.empty()) {
+    error = replace_file(aside + "/" + kScriptsFile, scripts);
   }
   if (error.empty()) {
     error = replace_file(aside + "/" + kBackupFile, std::string(kHeader) + engine + "\n");
@@ -159,8 +163,10 @@ std::string restore_backup(const std::string& backup, const std::string& dir,
       return words("can't restore", entry.path().string(), failure);
     }
   }
-  if (fs::exists(backup + "/" + kLibrariesFile, failure)) {
-    error = replace_file(dir + "/" + kLibrariesFile, read_file(backup + "/" + kLibrariesFile));
+  for (const char* name : {kLibrariesFile, kScriptsFile}) {
+    if (error.empty() && fs::exists(fs::path(backup) / name, failure)) {
+      error = replace_file(fs::path(dir) / name, read_file(fs::path(backup) / name));
+    }
   }
   if (error.empty()) {
     error = replace_file(dir + "/" + kNodeRecordFile, read_file(backup + "/" + kNodeRecordFile));

@@ -13,6 +13,7 @@ namespace kindred {
 /// Names of what a node keeps in its directory, and a backup in its own.
 inline constexpr char kNodeRecordFile[] = "node";
 inline constexpr char kLibrariesFile[] = "functions";  // see library_bytes.h
+inline constexpr char kScriptsFile[] = "scripts";      // of each its digest, its size and its text
 inline constexpr char kBackupsDirectory[] = "backups";
 /// Of SAVE and BGSAVE: holds the last checkpoint, and while the next is made, that one.
 inline constexpr char kSavesDirectory[] = "saves";
@@ -24,7 +25,8 @@ std::string engine_directory(const std::string& dir, const std::string& engine, 
 /// there is all of it or nothing. Returns what went wrong, or nothing. Blocks.
 std::string write_backup(const std::string& target, const std::string& engine,
                          const std::vector<std::unique_ptr<plugins::Engine>>& engines,
-                         std::string_view node_record, std::string_view libraries);
+                         std::string_view node_record, std::string_view libraries,
+                         std::string_view scripts = {});
 
 /// Removes all that stands beside the backup `kept`. Returns what went wrong, or nothing. Blocks.
 std::string remove_other_backups(const std::string& kept);

@@ -213,6 +213,7 @@ class Node final : public NodeControl,
   void answer_control(const LinkHello& from, const ControlMessage& message);
   void load_scripts();
   void save_scripts();
+  std::string scripts_file() const;
   void take_script(std::string_view body);
   void tell_scripts(const Address& to);
   void ask_scripts(const Address& from);

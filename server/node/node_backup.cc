@@ -143,7 +143,8 @@ void Node::write_checkpoint(const std::string& target, const BackupDone& done) {
   log_.notice("Backup '" + target + "' begins");
   const std::string libraries = encode_libraries_file(libraries_->all());
   backup_thread_->post([this, target, record, libraries, engine = config_->storage_engine, done] {
-    const std::string error = write_backup(target, engine, engines_, record, libraries);
+    const std::string error =
+        write_backup(target, engine, engines_, record, libraries, scripts_file());
     workers_.front()->post_errand([this, target, error, done] {
       if (error.empty()) {
         log_.notice("Backup '" + target + "' is complete");

@@ -403,7 +403,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .streams = (known & capability::kStreams) != 0,
                               .waits = (known & capability::kWaits) != 0,
                               .hyperloglogs = (known & capability::kHyperLogLogs) != 0,
-                              .changes = (known & capability::kChanges) != 0});
+                              .changes = (known & capability::kChanges) != 0,
+                              .proposals = (known & capability::kProposals) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from.peer_address);
       }

@@ -29,12 +29,12 @@ uint8_t receiver_of(const Message& message, const WorkerOf& worker_of) {
           return worker_of(content.operation->key.partition);
         } else if constexpr (std::is_same_v<Content, Look>) {
           return worker_of(content.keys.front().key.partition);
-        } else if constexpr (std::is_same_v<Content, LookedWrite>) {
+        } else if constexpr (std::is_base_of_v<LookedWrite, Content>) {
           return worker_of(content.entries.front().key.partition);
         } else if constexpr (std::is_same_v<Content, FetchRange> ||
                              std::is_same_v<Content, TreeFetch> ||
                              std::is_same_v<Content, KeyDigestsFetch> ||
-                             std::is_same_v<Content, RoundCall>) {
+                             std::is_same_v<Content, RoundCall> || std::is_same_v<Content, Votes>) {
           return worker_of(content.partition);
         } else {
           return TableId::shard_of(content.id);

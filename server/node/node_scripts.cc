@@ -5,14 +5,12 @@
 
 #include "protocol/resp/number.h"
 #include "server/lua/script_store.h"
+#include "server/node/backup_files.h"
 #include "server/node/node.h"
 
 namespace kindred {
 
 namespace {
-
-/// In the node's directory: of each script its digest, its size and its text.
-constexpr const char* kScriptsFile = "scripts";
 
 /// Larger ones stay where they were loaded.
 constexpr size_t kToldBytesMax = size_t{1} << 20;
@@ -58,16 +56,21 @@ void Node::load_scripts() {
   }
 }
 
+/// Any thread.
+std::string Node::scripts_file() const {
+  std::string file;
+  for (const ScriptStore::Known& script : scripts_->kept()) {
+    file += script->sha + " " + std::to_string(script->body.size()) + "\n" + script->body;
+  }
+  return file;
+}
+
 void Node::save_scripts() {
   if (!background_) {
     return;  // the node stops
   }
   background_->post([this] {
-    std::string file;
-    for (const ScriptStore::Known& script : scripts_->kept()) {
-      file += script->sha + " " + std::to_string(script->body.size()) + "\n" + script->body;
-    }
-    const std::string error = directory_->write(kScriptsFile, file);
+    const std::string error = directory_->write(kScriptsFile, scripts_file());
     if (!error.empty()) {
       log_.warning("Scripts are not saved: " + error);
     }

@@ -29,13 +29,14 @@ inline constexpr uint64_t kScripts = 512;       // takes KeepScript and AskScrip
 inline constexpr uint64_t kFunctions = 1024;    // takes LibrariesDigest and its relatives
 inline constexpr uint64_t kChanges = 2048;      // takes LookedWrite::follows
 inline constexpr uint64_t kNews = 8192;  // takes NewsMessage, and knows databases and Regrouping
+inline constexpr uint64_t kProposals = 16384;  // takes Proposal and Votes
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
     capability::kPubsub | capability::kBackups | capability::kLarge | capability::kLooks |
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
-    capability::kChanges | capability::kNews;
+    capability::kChanges | capability::kNews | capability::kProposals;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

@@ -12,7 +12,7 @@ namespace kindred {
 Tally Worker::answer(const Question& question) {
   Tally tally = hub_.answer(question);
   if (question.kind == Question::Kind::kState && driver_) {
-    tally[worker_state::kWrites] += driver_->shard().hints().pending_count();
+    tally[worker_state::kWrites] += driver_->shard().has_late_writes() ? 1 : 0;
     tally[worker_state::kSweeps] += driver_->shard().is_sweeping() ? 1 : 0;
   }
   if (question.kind == Question::Kind::kClaim) {

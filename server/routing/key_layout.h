@@ -17,6 +17,7 @@ class KeyLayout {
  public:
   KeyLayout() : KeyLayout(ClusterDocument{}, KeyPartitions()) {}
   explicit KeyLayout(const ClusterDocument& cluster) : KeyLayout(cluster, cluster.partitions()) {}
+  KeyLayout(const ClusterDocument& cluster, KeyPartitions partitions);
 
   const KeyPartitions& partitions() const { return partitions_; }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
@@ -41,7 +42,6 @@ class KeyLayout {
   [[nodiscard]] bool moves(DatabaseId id, std::string_view name) const;
 
  private:
-  KeyLayout(const ClusterDocument& cluster, KeyPartitions partitions);
   void place(uint8_t database, KeyRef* key) const;
 
   KeyPartitions partitions_;

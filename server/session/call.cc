@@ -2,6 +2,7 @@
 
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
+#include "replication/types/version_actions.h"
 #include "server/session/invariant.h"
 #include "server/session/outcome_text.h"
 
@@ -78,9 +79,11 @@ bool Call::record(const Operation& operation, TransactionProgram::Link link) {
   const bool alone = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                      operation.kind == OpKind::kModify;
   const auto elements = element_write_of(operation);
-  // A program knows of each key what GET shows, not its versions.
-  if (!alone || (elements && elements->goes_alone()) || !operation.quorum.as_configured() ||
-      operation.has_flag(op_flag::kWantState)) {
+  // A draft knows of each key what GET shows, not its versions.
+  const bool fits = is_of_versions(operation) ? session_.transaction().recording() &&
+                                                    !operation.has_flag(op_flag::kWantResolved)
+                                              : alone && !(elements && elements->goes_alone());
+  if (!fits || !operation.quorum.as_configured()) {
     return false;
   }
   Operation step = operation;

@@ -161,6 +161,7 @@ void OkService::apply(Record& record, Mutation& mutation) {
   version.dot = dot;
   version.expire_at_ms = mutation.expire_at_ms;
   switch (mutation.effect) {
+    case Mutation::Effect::kState:
     case Mutation::Effect::kNothing:
       break;
     case Mutation::Effect::kRegister:

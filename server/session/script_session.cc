@@ -5,6 +5,10 @@
 
 namespace kindred {
 
+bool Session::is_of_lua() {
+  return is_of_script() && caller_->slots_.at(caller_sequence_).spec->id != CommandId::kExec;
+}
+
 void Session::note_asked() {
   ++(caller_ != nullptr ? *caller_ : *this).asked_;
   hub_.note_asked();
@@ -38,10 +42,6 @@ void ScriptSession::begin(Session& caller, uint32_t sequence, uint64_t now_ms) {
 ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
                                          std::span<const std::string_view> args,
                                          RespVersion version, StepRunner* keys) {
-  session_.writer_.buffer().reset(size_t{16} << 10);
-  session_.set_resp_version(version);
-  session_.transaction_.run_at_once(keys);
-  const uint32_t sequence = session_.push_slot(&spec);
   SessionHub& hub = session_.hub_;
   if (Tracker* tracker = session_.caller_->tracker(); tracker != nullptr) {
     hub.tracking().note_script_command(*tracker, spec, args);
@@ -49,6 +49,20 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
   if (hub.is_monitored()) {
     session_.show_to_monitors(spec, args);
   }
+  const Status status = run_unseen(spec, args, version, keys);
+  if (status != Status::kCannot) {
+    hub.count_call(spec.id);
+  }
+  return status;
+}
+
+ScriptSession::Status ScriptSession::run_unseen(const CommandSpec& spec,
+                                                std::span<const std::string_view> args,
+                                                RespVersion version, StepRunner* keys) {
+  session_.writer_.buffer().reset(size_t{16} << 10);
+  session_.set_resp_version(version);
+  session_.transaction_.run_at_once(keys);
+  const uint32_t sequence = session_.push_slot(&spec);
   is_starting_ = true;
   {
     Call call(session_, sequence, args, nullptr);
@@ -59,7 +73,6 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
     session_.slots_.pop();
     return Status::kCannot;
   }
-  hub.count_call(spec.id);
   return take_reply() ? Status::kReplied : Status::kWaits;
 }
 

@@ -29,6 +29,9 @@ class ScriptSession {
   /// `keys` carries out what it asks; null: the node does.
   Status run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
              StepRunner* keys);
+  /// The same, unseen by monitors, tracking and counts of calls.
+  Status run_unseen(const CommandSpec& spec, std::span<const std::string_view> args,
+                    RespVersion version, StepRunner* keys);
   /// In the database that the script has chosen.
   KeyRef key(std::string_view name) const { return session_.key(name); }
   uint8_t database() const { return session_.database(); }

@@ -291,7 +291,7 @@ bool Session::execute_next() {
   if (!refuse(spec, args)) {
     if (transaction_.queueing() && !breaks_queue(spec->id)) {
       queue(*spec, args);
-    } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr)) {
+    } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr, spec->run)) {
       return false;
     }
   }
@@ -371,7 +371,7 @@ void Session::queue(const CommandSpec& spec, std::span<const std::string_view> a
 
 /// False: something in flight is in the way, nothing was done.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
-                      const KeyRef* key) {
+                      const KeyRef* key, CommandHandler handler) {
   if (spec.waits_for_all && !slots_.empty()) {
     return false;
   }
@@ -398,7 +398,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   {
     const SessionEntry entry(depth_);
     Call call(*this, sequence, args, key);
-    spec.run(call);
+    handler(call);
     stalled = call.stalled();
   }
   if (stalled) {

@@ -143,6 +143,8 @@ class Session {
                           std::span<const std::string_view> args);
   /// Whether it runs a script's commands, which wait for no keys.
   bool is_of_script() const { return caller_ != nullptr; }
+  /// The same, and not of a queue that runs as a script does.
+  bool is_of_lua();
   Watches& watches() { return watches_; }
   /// The client is gone.
   bool is_closed() const { return closed_; }
@@ -180,6 +182,13 @@ class Session {
     last_written_database_ = key.database;
     last_write_ = token;
     last_written_dot_ = Dot{};
+  }
+  /// Another client's request has made this one's write with its own.
+  void note_shared_write(const KeyRef& key, const Dot& dot) {
+    forget_last_write();
+    last_written_key_.assign(key.key);
+    last_written_database_ = key.database;
+    last_written_dot_ = dot;
   }
   void forget_last_write() {
     newly_written_key_ = {};
@@ -291,7 +300,8 @@ class Session {
   void release_hold();
   void reject(const CommandSpec* spec, std::string_view text);
   void queue(const CommandSpec& spec, std::span<const std::string_view> args);
-  bool execute(const CommandSpec& spec, std::span<const std::string_view> args, const KeyRef* key);
+  bool execute(const CommandSpec& spec, std::span<const std::string_view> args, const KeyRef* key,
+               CommandHandler handler);
   uint32_t push_slot(const CommandSpec* spec);
 
   ReplyWriter& open_reply(uint32_t sequence);

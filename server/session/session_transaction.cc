@@ -11,6 +11,14 @@
 
 namespace kindred {
 
+namespace {
+
+void tell_drafted_reply(Call& call) {
+  call.reply().raw(call.session().transaction().next_reply());
+}
+
+}  // namespace
+
 bool Session::record_transaction(std::vector<TransactionProgram::Action>* steps) {
   const uint8_t database = database_;
   transaction_.record_to(steps);
@@ -69,7 +77,8 @@ bool Session::run_transaction() {
     transaction_.advance();
     return true;
   }
-  if (!execute(spec, args, nullptr)) {
+  if (!execute(spec, args, nullptr,
+               transaction_.next_reply().empty() ? spec.run : tell_drafted_reply)) {
     return false;
   }
   ++turn_requests_;

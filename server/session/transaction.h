@@ -107,6 +107,16 @@ class Transaction {
   /// Stays where it is until clear().
   Outcome& take_answer() { return answers_[next_answer_++]; }
 
+  /// Of a queue that has run on a draft: the reply of each command, or nothing where it has yet to
+  /// run.
+  void set_replies(std::vector<std::string> replies) { replies_ = std::move(replies); }
+  std::string_view next_reply() const {
+    return replies_.empty() ? std::string_view() : replies_[next_];
+  }
+  bool is_refused(size_t command) const {
+    return commands_[command].refusal.denial != Denial::kNone;
+  }
+
   /// Something is still to run that others may notice.
   bool has_effects_left() const { return next_ < effects_end_; }
   bool at_end() const { return next_ == commands_.size(); }
@@ -138,6 +148,7 @@ class Transaction {
   bool spoilt_ = false;
   std::vector<Outcome> answers_;
   size_t next_answer_ = 0;
+  std::vector<std::string> replies_;
   StepRunner* runner_ = nullptr;
 };
 

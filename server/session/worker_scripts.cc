@@ -43,9 +43,9 @@ void WorkerScripts::give_back(Place* place) {
   free_places_.push_back(place);
 }
 
-bool WorkerScripts::enter_line(uint64_t key_hash, ClientToken token) {
+bool WorkerScripts::enter_line(uint64_t key_hash, ClientToken token, RunningScript* script) {
   std::deque<Waiting>& line = lines_[key_hash];
-  line.push_back({token, hub_.service().mono_us()});
+  line.push_back({token, hub_.service().mono_us(), script});
   return line.size() == 1;
 }
 

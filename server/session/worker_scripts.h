@@ -63,7 +63,14 @@ class WorkerScripts {
 
   /// Scripts that begin with the same key take turns, as they would only disturb each other. True:
   /// it is the caller's; else it is when `token` is answered.
-  [[nodiscard]] bool enter_line(uint64_t key_hash, ClientToken token);
+  [[nodiscard]] bool enter_line(uint64_t key_hash, ClientToken token, RunningScript* script);
+  struct Waiting {
+    ClientToken token = 0;
+    uint64_t since_us = 0;
+    RunningScript* script = nullptr;
+  };
+  /// Of one who is in it. The first has its turn.
+  const std::deque<Waiting>& line(uint64_t key_hash) const { return lines_.at(key_hash); }
   [[nodiscard]] bool has_turn(uint64_t key_hash, ClientToken token) const;
   /// Those who have waited for long leave the line, and are answered. Called by who has the turn.
   void end_long_waits(uint64_t key_hash);
@@ -89,18 +96,13 @@ class WorkerScripts {
   const std::vector<RunningScript*>& running() const { return running_; }
 
  private:
-  struct Waiting {
-    ClientToken token = 0;
-    uint64_t since_us = 0;
-  };
-
   SessionHub& hub_;
   std::shared_ptr<ScriptStore> store_;
   std::shared_ptr<LibraryStore> libraries_;
   ScriptEngine engine_;
   std::vector<std::unique_ptr<Place>> places_;
   std::vector<Place*> free_places_;
-  std::unordered_map<uint64_t, std::deque<Waiting>> lines_;  // the first one has its turn
+  std::unordered_map<uint64_t, std::deque<Waiting>> lines_;
   std::vector<RunningScript*> running_;
   std::vector<Busy> busy_;
   std::unordered_set<std::string> writers_;  // by id

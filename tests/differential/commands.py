@@ -66,6 +66,8 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
         wrong = self._value()
         if wrong[:1] in (b"", b"\0", b" "):  # some commands of Redis read these as the number 0
             wrong = b"x"
+        if words[0] in (b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP"):  # any number may become the time to wait
+            return [*words, b"x"]
         if which == 0:
             words.append(wrong)
         elif which == 1 and len(words) > 1:

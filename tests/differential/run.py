@@ -1,11 +1,11 @@
 """Sends the same random commands to a node and to Debian's redis-server, and compares the replies.
 
     tests/differential/run.py [--commands 1000000] [--seed 1] [--resp 2] [--scripted] [--functions] [--large]
-                              [--databases] [--events]
+                              [--databases] [--events] [--watched]
 
 With --scripted each command is called by a script; with --functions many load functions and call them; with
 --large many collections have hundreds of elements; with --databases keys lie in several. --events compares
-the keyspace events in place of the replies.
+the keyspace events in place of the replies. --watched sends the commands in transactions, after WATCH.
 Where they differ it prints the command and both replies, and the seed that repeats it."""
 
 import argparse
@@ -48,6 +48,32 @@ class Server:
 
     def close(self):
         self._socket.close()
+
+
+class Watched:
+    """A connection that sends a few commands at a time as a transaction, which has to run as one."""
+
+    QUEUED = 4
+
+    def __init__(self, server):
+        self._server = server
+        server.ask([[b"KEYSPACE", b"SET", b"*", b"TOGETHER", b"0"]])  # redis-server needs and has none
+
+    def ask(self, commands):
+        replies = []
+        for start in range(0, len(commands), self.QUEUED):
+            queue = commands[start:start + self.QUEUED]
+            replies += self._as_one(queue) or self._server.ask(queue)
+        return replies
+
+    def _as_one(self, queue):
+        """None where a command is of the whole store, or is refused as it is queued."""
+        if any(words[0] in (b"FLUSHALL", b"KEYS", b"DBSIZE", b"SCAN", b"RANDOMKEY") for words in queue):
+            return None
+        *queued, (kind, replies) = self._server.ask([[b"WATCH", b"watched"], [b"MULTI"], *queue, [b"EXEC"]])
+        if any(one[0] == b"-" for one in queued):
+            return None
+        return replies if kind == b"*" else [(b"!", replies)] * len(queue)
 
 
 def start_redis(folder):
@@ -100,6 +126,7 @@ def main():
     parser.add_argument("--large", action="store_true")
     parser.add_argument("--databases", action="store_true")
     parser.add_argument("--events", action="store_true")
+    parser.add_argument("--watched", action="store_true")
     parser.add_argument("--engine", default="memory")
     parser.add_argument("--nodes", type=int, default=1)
     options = parser.parse_args()
@@ -116,6 +143,8 @@ def main():
         redis, port = start_redis(folder)
         try:
             ours, theirs = Server(cluster.ports[0], options.resp), Server(port, options.resp)
+            if options.watched:
+                ours, theirs = Watched(ours), Watched(theirs)
             if options.events:
                 ours, theirs = Events(ours, Server(cluster.ports[-1], 2)), Events(theirs, Server(port, 2))
             differences = compare(ours, theirs, options.seed, options.commands, progress, options.scripted,

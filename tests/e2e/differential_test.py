@@ -6,7 +6,7 @@ from differential.databases import DatabaseCommands
 from differential.events import Events
 from differential.functions import FunctionCommands
 from differential.large import LargeCommands
-from differential.run import Server, compare, start_redis
+from differential.run import Server, Watched, compare, start_redis
 from harness.cluster import Cluster
 
 
@@ -33,6 +33,12 @@ class DifferentialTest(unittest.TestCase):
             self.assertEqual(compare(first, theirs, seed, self.COMMANDS // 10, kind=FunctionCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 3, kind=LargeCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
+
+    def test_random_commands_run_as_one_after_watch(self):
+        servers = [Server(port, 2) for port in (self.cluster.ports[0], self.redis_port)]
+        for server in servers:
+            self.addCleanup(server.close)
+        self.assertEqual(compare(*map(Watched, servers), 4, self.COMMANDS // 6), [])
 
     def test_random_commands_have_redis_events(self):
         servers = [Server(port, 2) for port in (*self.cluster.ports[:2], self.redis_port, self.redis_port)]

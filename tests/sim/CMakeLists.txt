@@ -4,13 +4,13 @@ execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
 
 kindred_library(kindred_order SOURCES order.cc)
 kindred_library(kindred_sim
-  SOURCES cart_judge.cc client.cc client_reads.cc cluster.cc contest_carts.cc contest_client.cc contest_counters.cc contest_judge.cc
-          contest_locks.cc contest_plan.cc contest_queues.cc contest_transfers.cc ending.cc faults.cc membership_judge.cc
+  SOURCES cart_judge.cc client.cc client_reads.cc cluster.cc contest_boards.cc contest_carts.cc contest_client.cc contest_counters.cc contest_judge.cc
+          contest_locks.cc contest_plan.cc contest_queues.cc contest_transfers.cc contest_visitors.cc ending.cc faults.cc membership_judge.cc
           network.cc node.cc node_membership.cc node_requests.cc operator.cc oracle.cc oracle_final.cc
-          oracle_reads.cc plan.cc queue_judge.cc shard_host.cc shard_knowledge.cc
+          oracle_reads.cc plan.cc queue_judge.cc routing.cc shard_host.cc shard_knowledge.cc
           ${PROJECT_SOURCE_DIR}/server/node/boot.cc  # which copies start whole
   DEPENDS kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
-    kindred_record kindred_resolvers)
+    kindred_record kindred_resolvers kindred_routing)
 add_executable(kindred-sim main.cc progress.cc)
 target_link_libraries(kindred-sim PRIVATE kindred_sim)
 target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}"
@@ -24,3 +24,6 @@ set_tests_properties(sim_repeats_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_contests_test
   COMMAND kindred-sim --seeds 200 --seconds 5 --peaceful --clients counters)
 set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
+add_test(NAME sim_transactions_test
+  COMMAND kindred-sim --seeds 40 --seconds 10 --clients transactions,scripts,moves)
+set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)

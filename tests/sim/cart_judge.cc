@@ -17,9 +17,9 @@ bool is_after(const Call& later, const Call& earlier) {
 
 }  // namespace
 
-void CartJudge::found(const State& state, uint64_t now_ms) {
+void CartJudge::found(const State& state, uint8_t type, uint64_t now_ms) {
   now_ms_ = now_ms;
-  for (const Element& element : Elements(state, kTypeHash, now_ms).all()) {
+  for (const Element& element : Elements(state, type, now_ms).all()) {
     left_.emplace_back(element.name);
   }
 }

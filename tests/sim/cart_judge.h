@@ -37,7 +37,7 @@ class CartJudge {
   void ended(Ended end) { ends_.push_back(std::move(end)); }
 
   /// What all copies hold at the end.
-  void found(const State& state, uint64_t now_ms);
+  void found(const State& state, uint8_t type, uint64_t now_ms);
   /// What is wrong, for people; empty: nothing. `is_sloppy`: a request may have missed copies.
   /// `error_ms`: how far clocks may be off each other.
   [[nodiscard]] std::string check(bool is_sloppy, uint64_t error_ms);

@@ -94,6 +94,7 @@ void Client::act() {
              : choice < 90 ? write(key, OpKind::kSet, Modification::kNone)
                            : write(key, OpKind::kModify, Modification::kSet);
     case KeyClass::kContested:
+    case KeyClass::kRegrouped:
     case KeyClass::kElements:
       return;  // behind the common ones
   }

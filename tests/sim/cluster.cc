@@ -26,8 +26,11 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
     key_names_.push_back("key:" + std::to_string(i) + ":" + std::to_string(names.below(10'000)));
   }
   for (const Contest& contest : plan_.contests) {
-    for (uint32_t i = 0; contest.kind == Contest::Kind::kAccounts && i < contest.keys; ++i) {
-      key_names_[contest.first_key + i].insert(0, "{accounts}:");  // one slot
+    for (uint32_t key = contest.first_key; key < contest.first_key + contest.keys; ++key) {
+      key_names_[key] += contest.keys > 1 ? "{together}" : "";
+      for (uint32_t place = 1; place < plan_.places; ++place) {
+        key_names_[plan_.key_at_place(key, place)] = key_at_place(key_names_[key], place);
+      }
     }
   }
   for (const std::string& name : key_names_) {
@@ -37,7 +40,7 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
 
 uint32_t SimCluster::key_index(const KeyRef& key) const {
   for (uint32_t i = 0; i < key_refs_.size(); ++i) {
-    if (key_refs_[i].hash == key.hash) {
+    if (key_refs_[i].hash == key.hash && key_refs_[i].key == key.key) {
       return i;
     }
   }
@@ -88,6 +91,13 @@ void SimCluster::run() {
   }
   if (!oracle_.failed()) {
     converge();
+  }
+  if (!oracle_.failed()) {
+    for (const auto& client : contest_clients) {
+      client->look_last();
+    }
+    run_until_us(queue_.now_us() +
+                 (contest_clients.empty() ? 0 : ContestClient::kLastLookMs * 1000));
   }
   if (!oracle_.failed()) {
     reap_everywhere();
@@ -201,6 +211,8 @@ void SimCluster::collect_probes(Shard& shard) {
   const ShardMetrics& metrics = shard.metrics();
   probes_.add("restamped", metrics.restamped_writes);
   probes_.add("recomputed", metrics.recomputed_modifications);
+  probes_.add("vote_recovered", metrics.transactions_recovered);
+  probes_.add("vote_given_up", metrics.transactions_given_up);
   probes_.add("read_repair", metrics.read_repairs);
   probes_.add("hedged", metrics.hedged_reads);
   probes_.add("passed_on", metrics.passed_on_requests);

@@ -1,5 +1,5 @@
-// Clients that share carts: hashes to which they add, from which they remove, and which are deleted
-// and given an end as a whole.
+// Clients that share carts: hashes or sets to which they add, from which they remove, and which are
+// deleted and given an end as a whole.
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,8 +13,7 @@ namespace {
 
 class CartClient final : public ContestClient {
  public:
-  CartClient(SimCluster& cluster, ContestJudge& judge, uint32_t number)
-      : ContestClient(Contest::Kind::kCart, cluster, judge, number) {}
+  using ContestClient::ContestClient;
 
  private:
   void act(size_t contest) override {
@@ -32,12 +31,7 @@ class CartClient final : public ContestClient {
 
   Request on_fields(size_t contest, ElementRequest::What what,
                     std::vector<std::string_view> arguments) const {
-    ElementRequest request;
-    request.what = what;
-    request.arguments = std::move(arguments);
-    Request asked = on(contest, 0, OpKind::kModify, Modification::kElements);
-    asked.operation.value = Value::copied(encode_request(request));
-    return asked;
+    return on_elements(contest, 0, {.what = what, .arguments = std::move(arguments)});
   }
 
   /// Some fields at once, which nobody has used before.
@@ -46,7 +40,7 @@ class CartClient final : public ContestClient {
     std::vector<std::string_view> arguments;
     for (std::string& field : fields) {
       field = std::to_string(number_) + ":" + std::to_string(++count_);
-      arguments.insert(arguments.end(), {field, "1"});
+      arguments.insert(arguments.end(), type_of(contest) == kTypeHash ? 2 : 1, field);
     }
     request_on(contest, on_fields(contest, ElementRequest::What::kPut, arguments),
                [this, contest, fields](const Call& call, const Reply& reply) {
@@ -112,9 +106,9 @@ class CartClient final : public ContestClient {
 
 }  // namespace
 
-std::unique_ptr<ContestClient> make_cart_client(SimCluster& cluster, ContestJudge& judge,
-                                                uint32_t number) {
-  return std::make_unique<CartClient>(cluster, judge, number);
+std::unique_ptr<ContestClient> make_cart_client(Contest::Kind kind, SimCluster& cluster,
+                                                ContestJudge& judge, uint32_t number) {
+  return std::make_unique<CartClient>(kind, cluster, judge, number);
 }
 
 }  // namespace kindred::sim

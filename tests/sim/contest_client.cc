@@ -4,9 +4,47 @@
 #include <string>
 #include <utility>
 
+#include "replication/types/sorted_set.h"
 #include "tests/sim/trace.h"
 
 namespace kindred::sim {
+
+namespace {
+
+ClientMaker* maker_of(Contest::Kind kind) {
+  switch (kind) {
+    case Contest::Kind::kCounter:
+    case Contest::Kind::kFieldCounter:
+    case Contest::Kind::kResetCounter:
+      return make_counter_client;
+    case Contest::Kind::kLock:
+      return make_lock_client;
+    case Contest::Kind::kAccounts:
+    case Contest::Kind::kScripts:
+      return make_transfer_client;
+    case Contest::Kind::kCart:
+      return make_cart_client;
+    case Contest::Kind::kQueue:
+    case Contest::Kind::kMoves:
+      return make_queue_client;
+    case Contest::Kind::kBoard:
+      return make_board_client;
+    case Contest::Kind::kVisitors:
+      break;
+  }
+  return make_visitor_client;
+}
+
+}  // namespace
+
+std::vector<std::string> items_of(const Outcome& outcome) {
+  ItemReader reader(outcome.value.bytes());
+  std::vector<std::string> items(reader.count());
+  for (std::string& item : items) {
+    item = reader.next().value_or(std::string_view());
+  }
+  return items;
+}
 
 ContestClient::ContestClient(Contest::Kind kind, SimCluster& cluster, ContestJudge& judge,
                              uint32_t number)
@@ -32,8 +70,17 @@ bool ContestClient::may_begin() const {
           cluster_.membership_judge().epochs_since(now_us - kKnownUs) == 0);
 }
 
+/// All clients rush at the same times.
+uint64_t ContestClient::pause_us() {
+  constexpr uint64_t kSpellUs = 500'000;
+  const Plan& plan = cluster_.plan();
+  Prng spell(plan.seed * 1000003 + cluster_.queue().now_us() / kSpellUs);
+  return prng_.below(spell.below(100) < plan.contest_rush_percent ? plan.contest_think_us_max
+                                                                  : kSpellUs);
+}
+
 void ContestClient::think() {
-  cluster_.queue().after(prng_.below(cluster_.plan().contest_think_us_max), [this] {
+  cluster_.queue().after(pause_us(), [this] {
     if (cluster_.is_healing()) {
       return;
     }
@@ -52,9 +99,84 @@ uint32_t ContestClient::key_of(size_t contest, uint32_t key) const {
 Request ContestClient::on(size_t contest, uint32_t key, OpKind kind,
                           Modification modification) const {
   Request request;
+  request.is_by_name = true;
   request.operation.kind = kind;
   request.operation.modification = modification;
   request.operation.key = cluster_.keys()[key_of(contest, key)];
+  return request;
+}
+
+Request ContestClient::on_elements(size_t contest, uint32_t key, ElementRequest request) const {
+  request.type = type_of(contest);
+  Request asked = request.writes() ? on(contest, key, OpKind::kModify, Modification::kElements)
+                                   : on(contest, key, OpKind::kRead, Modification::kNone);
+  asked.operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
+  asked.operation.value = Value::copied(encode_request(request));
+  return asked;
+}
+
+Request ContestClient::range_of(size_t contest, uint32_t key) const {
+  using What = ElementRequest::What;
+  return type_of(contest) == kTypeList
+             ? on_elements(contest, key, {.what = What::kListRange, .cursor = ~uint64_t{0}})
+             : on_elements(contest, key, {.what = What::kRange, .arguments = {encode_range({})}});
+}
+
+void ContestClient::look_last() {
+  const std::vector<SimNode*> members = cluster_.members();
+  for (const size_t contest : contests_) {
+    if (type_of(contest) != kTypeList && type_of(contest) != kTypeSortedSet) {
+      continue;
+    }
+    Request request = range_of(contest, 0);
+    request.operation.quorum.r = 1;  // each copy has an index of its own
+    request.operation.quorum.timeout_ms = kLastLookMs / 2;
+    cluster_.ask(
+        members[number_ % members.size()]->number(), std::move(request),
+        [this, contest](Reply&& reply) { judge_.ranked_last(contest, items_of(reply.outcome)); });
+  }
+}
+
+void ContestClient::draft(size_t contest, std::vector<uint32_t> keys,
+                          std::function<void(Draft&)> run) {
+  const ShardConfig defaults;
+  draft_.begin(true_ms(cluster_.queue().now_us()), defaults.clock_error_ms,
+               defaults.value_bytes_max);
+  read_for_draft(contest, std::move(keys), std::move(run));
+}
+
+void ContestClient::read_for_draft(size_t contest, std::vector<uint32_t> keys,
+                                   std::function<void(Draft&)> run) {
+  if (draft_.size() == keys.size()) {
+    return run(draft_);
+  }
+  Call call;
+  call.effects.emplace_back().key = keys[draft_.size()];
+  Request request = on(contest, keys[draft_.size()], OpKind::kRead, Modification::kNone);
+  request.operation.flags = op_flag::kWantState | op_flag::kWantResolved;
+  if (prng_.one_in(2)) {
+    request.operation.quorum.r = 1;  // as a script does that is known to write
+  }
+  const KeyRef key = request.operation.key;
+  send(contest, std::move(request), std::move(call),
+       [this, contest, key, all = std::move(keys), then = std::move(run)](Call&, const Reply& reply,
+                                                                          Fate fate) {
+         if (fate != Fate::kAcked) {
+           return think();
+         }
+         Outcome read = reply.outcome;
+         read.state.own();
+         read.value.own();
+         draft_.add(key, read, 0);
+         read_for_draft(contest, all, then);
+       });
+}
+
+Request ContestClient::written(size_t contest, const Draft& draft) const {
+  cluster_.probes().add("script_written");
+  Request request = on(contest, 0, OpKind::kModify, Modification::kTransaction);
+  request.operation = draft.transaction(/*has_lost=*/number_ == 0 && !cluster_.plan().is_calmed);
+  request.operation.key = cluster_.keys()[cluster_.key_index(draft.first_key())];
   return request;
 }
 
@@ -99,8 +221,10 @@ void ContestClient::send(size_t contest, Request request, Call call,
                  const Fate fate = fate_of(reply);
                  home_ = fate == Fate::kAcked ? home_ : 0;
                  call.dot = reply.outcome.dot.is_zero() ? "" : text(reply.outcome.dot);
+                 // A key that is being carried is waited for as long again.
+                 const Plan& plan = cluster_.plan();
                  cluster_.check_answer_time(reply, call.began_us,
-                                            cluster_.plan().request_timeout_ms);
+                                            plan.request_timeout_ms * (plan.places > 1 ? 2 : 1));
                  check_served(call, reply, fate);
                  done(call, reply, fate);
                });
@@ -156,6 +280,12 @@ void ContestClient::ask(size_t contest, Request request, std::vector<Effect> eff
        });
 }
 
+void ContestClient::ask(size_t contest, Request request, Done done) {
+  ask(
+      contest, std::move(request), {Effect{}}, [](Call&, const Reply&) { return true; },
+      std::move(done));
+}
+
 void ContestClient::get(size_t contest, uint32_t key,
                         std::function<void(const Call&, const Shown&)> done) {
   Request request = on(contest, key, OpKind::kRead, Modification::kNone);
@@ -189,26 +319,8 @@ std::vector<std::unique_ptr<ContestClient>> make_contest_clients(SimCluster& clu
   std::vector<std::unique_ptr<ContestClient>> clients;
   const std::vector<Contest>& contests = cluster.plan().contests;
   for (uint32_t i = 0; !contests.empty() && i < cluster.plan().contest_clients; ++i) {
-    switch (contests[i % contests.size()].kind) {
-      case Contest::Kind::kCart:
-        clients.push_back(make_cart_client(cluster, judge, i));
-        break;
-      case Contest::Kind::kQueue:
-        clients.push_back(make_queue_client(cluster, judge, i));
-        break;
-      case Contest::Kind::kCounter:
-      case Contest::Kind::kFieldCounter:
-      case Contest::Kind::kResetCounter:
-        clients.push_back(
-            make_counter_client(contests[i % contests.size()].kind, cluster, judge, i));
-        break;
-      case Contest::Kind::kLock:
-        clients.push_back(make_lock_client(cluster, judge, i));
-        break;
-      case Contest::Kind::kAccounts:
-        clients.push_back(make_transfer_client(cluster, judge, i));
-        break;
-    }
+    const Contest::Kind kind = contests[i % contests.size()].kind;
+    clients.push_back(maker_of(kind)(kind, cluster, judge, i));
   }
   return clients;
 }

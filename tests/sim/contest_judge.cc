@@ -7,6 +7,7 @@
 
 #include "replication/types/elements.h"
 #include "replication/types/mutation.h"
+#include "replication/types/sorted_set.h"
 #include "tests/sim/cluster.h"
 
 namespace kindred::sim {
@@ -49,6 +50,10 @@ std::pair<uint64_t, uint64_t> clocks_ms(SimCluster& cluster) {
 
 bool is_plain_counter(Contest::Kind kind) {
   return kind == Contest::Kind::kCounter || kind == Contest::Kind::kFieldCounter;
+}
+
+bool is_of_numbers(const Contest& contest) {
+  return contest.type == kTypeString || contest.kind == Contest::Kind::kFieldCounter;
 }
 
 /// The number that a contest is about, as a key's state shows it.
@@ -157,19 +162,59 @@ void ContestJudge::check_sum(size_t contest, const Call& look, int64_t least) {
   }
 }
 
-void ContestJudge::found(uint32_t key, const State& state) {
-  const std::vector<Contest>& contests = cluster_.plan().contests;
+void ContestJudge::counted(size_t contest, std::string_view visitor, bool is_known) {
+  books_[contest].may_be_counted.add(visitor);
+  if (is_known) {
+    books_[contest].counted.add(visitor);
+  }
+}
+
+void ContestJudge::check_counted(size_t contest, const State& state, uint64_t now_ms) {
+  HyperLogLog left;
+  const auto is_within = [](const HyperLogLog& less, const HyperLogLog& more) {
+    return std::ranges::equal(less.registers(), more.registers(), std::less_equal());
+  };
+  const bool is_read = !has_elements(state) || left.merge(shown_hyperloglog(state, now_ms).bytes());
+  if (!is_read || !is_within(books_[contest].counted, left) ||
+      !is_within(left, books_[contest].may_be_counted)) {
+    cluster_.oracle().fail("a HyperLogLog lost a visitor, or has one who never came");
+  }
+}
+
+/// What the copies' indexes told is what their engines hold.
+void ContestJudge::check_ranked(size_t contest, const State& state, uint64_t now_ms) {
+  std::vector<std::string> stored = jobs_in(state, kTypeList, now_ms);
+  for (const Element& member : sorted_members(state, now_ms)) {
+    stored.emplace_back(member.name);
+    stored.emplace_back(member.value);
+  }
+  for (const std::vector<std::string>& told : books_[contest].ranked) {
+    cluster_.probes().add("index_compared");
+    if (told != stored) {
+      cluster_.oracle().fail("index and elements differ in contest " + std::to_string(contest));
+    }
+  }
+}
+
+void ContestJudge::found(uint32_t key, uint32_t place, const State& state) {
   const uint64_t now_ms = cluster_.members().front()->now().cluster_ms;
-  for (size_t i = 0; i < contests.size(); ++i) {
-    if (key < contests[i].first_key || key >= contests[i].first_key + contests[i].keys) {
+  for (size_t i = 0; i < books_.size(); ++i) {
+    const Contest& contest = cluster_.plan().contests[i];
+    const uint32_t first_key = cluster_.plan().key_at_place(contest.first_key, place);
+    if (key < first_key || key >= first_key + contest.keys) {
       continue;
     }
-    if (contests[i].kind == Contest::Kind::kCart) {
-      books_[i].cart.found(state, now_ms);
-    } else if (contests[i].kind == Contest::Kind::kQueue) {
-      books_[i].queue.found(jobs_in(state, now_ms));
-    } else {
-      books_[i].left[key - contests[i].first_key] = number_in(state, now_ms);
+    if (key == first_key) {
+      check_ranked(i, state, now_ms);
+    }
+    if (is_of_numbers(contest)) {
+      books_[i].left[key - first_key] = number_in(state, now_ms);
+    } else if (contest.kind == Contest::Kind::kCart) {
+      books_[i].cart.found(state, contest.type, now_ms);
+    } else if (contest.kind == Contest::Kind::kVisitors) {
+      check_counted(i, state, now_ms);
+    } else if (contest.kind != Contest::Kind::kBoard) {
+      books_[i].queue.found(jobs_in(state, contest.type, now_ms));
     }
   }
 }
@@ -201,15 +246,19 @@ std::string ContestJudge::flaw_in(size_t contest) {
     return books_[contest].cart.check(plan.quorum.is_sloppy, error_ms);
   }
   const bool is_sure = plan.is_strict(plan.contests[contest].first_key) && !plan.quorum.is_sloppy;
-  return books_[contest].queue.check(is_sure, is_sure ? 0 : error_ms * 1000);
+  const bool has_order =
+      plan.contests[contest].keys == 1 && plan.contests[contest].type != kTypeSet;
+  const QueueJudge& queue = books_[contest].queue;
+  const std::string flaw = queue.check_each_once();
+  return flaw.empty() && has_order ? queue.check_order(is_sure, is_sure ? 0 : error_ms * 1000)
+                                   : flaw;
 }
 
 void ContestJudge::check() {
   const uint64_t now_us = cluster_.queue().now_us();
   for (size_t i = 0; i < books_.size() && !cluster_.oracle().failed(); ++i) {
     cluster_.probes().add("contest_judged");
-    const Contest::Kind kind = cluster_.plan().contests[i].kind;
-    if (kind == Contest::Kind::kCart || kind == Contest::Kind::kQueue) {
+    if (!is_of_numbers(cluster_.plan().contests[i])) {
       if (const std::string flaw = flaw_in(i); !flaw.empty()) {
         cluster_.oracle().fail("contest " + std::to_string(i) + ": " + flaw);
       }

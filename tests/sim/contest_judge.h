@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/causal/state.h"
+#include "replication/types/hyperloglog.h"
 #include "tests/sim/cart_judge.h"
 #include "tests/sim/order.h"
 #include "tests/sim/queue_judge.h"
@@ -38,11 +39,18 @@ class ContestJudge {
   int64_t sum_least(size_t contest) const { return books_[contest].added; }
   void check_sum(size_t contest, const Call& look, int64_t least);
 
+  /// PFADD.
+  void counted(size_t contest, std::string_view visitor, bool is_known);
+
   CartJudge& cart(size_t contest) { return books_[contest].cart; }
   QueueJudge& queue(size_t contest) { return books_[contest].queue; }
 
-  /// What all replicas of a key hold once the cluster has settled.
-  void found(uint32_t key, const State& state);
+  /// What all replicas of a key hold once the cluster has settled, after `place` regroupings.
+  void found(uint32_t key, uint32_t place, const State& state);
+  /// What a read by rank told of the contest's first key then.
+  void ranked_last(size_t contest, std::vector<std::string> items) {
+    books_[contest].ranked.push_back(std::move(items));
+  }
   void check();
 
  private:
@@ -57,6 +65,9 @@ class ContestJudge {
     int64_t added = 0;                         // to accounts, acknowledged
     int64_t may_be_added = 0;                  // the same with what is open or unknown
     std::vector<std::optional<int64_t>> left;  // at the end, by key
+    std::vector<std::vector<std::string>> ranked;
+    HyperLogLog counted;  // as clients were told
+    HyperLogLog may_be_counted;
     CartJudge cart;
     QueueJudge queue;
   };
@@ -64,6 +75,8 @@ class ContestJudge {
   /// How long a lock is its owner's yet.
   uint64_t left_ms(uint64_t over_ms);
   void check_counter(size_t contest, const Call& call);
+  void check_ranked(size_t contest, const State& state, uint64_t now_ms);
+  void check_counted(size_t contest, const State& state, uint64_t now_ms);
   void check_end_of_counter(size_t contest);
   /// What is wrong with what is left of a cart or queue; empty: nothing.
   std::string flaw_in(size_t contest);

@@ -10,8 +10,7 @@ namespace {
 
 class LockClient final : public ContestClient {
  public:
-  LockClient(SimCluster& cluster, ContestJudge& judge, uint32_t number)
-      : ContestClient(Contest::Kind::kLock, cluster, judge, number) {}
+  using ContestClient::ContestClient;
 
  private:
   struct Held {
@@ -142,9 +141,9 @@ class LockClient final : public ContestClient {
 
 }  // namespace
 
-std::unique_ptr<ContestClient> make_lock_client(SimCluster& cluster, ContestJudge& judge,
-                                                uint32_t number) {
-  return std::make_unique<LockClient>(cluster, judge, number);
+std::unique_ptr<ContestClient> make_lock_client(Contest::Kind kind, SimCluster& cluster,
+                                                ContestJudge& judge, uint32_t number) {
+  return std::make_unique<LockClient>(kind, cluster, judge, number);
 }
 
 }  // namespace kindred::sim

@@ -1,6 +1,8 @@
 // Which keys clients contend for, how, and what fails meanwhile.
 #include <algorithm>
+#include <array>
 
+#include "replication/types/elements.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/prng.h"
 
@@ -25,27 +27,46 @@ void calm(Plan& plan) {
   plan.hangs = false;
 }
 
-/// The simulated engine stores key by key, where real ones take all that a step stores or nothing.
-/// So accounts lie in memory, and go with it; with W=1 nothing may go.
+/// Real engines take all that a step stores or nothing. The simulated one does so where that
+/// matters.
 void keep_together(Plan& plan) {
-  plan.store_failure_chance = plan.store_refusal_chance = 0;
-  plan.disk_trouble_every_ms = 0;
-  if (plan.quorum.write > 1) {
-    plan.durability = Durability::kMemory;
-  } else {
-    plan.crash_every_ms = plan.machine_crash_every_ms = 0;
+  plan.stores_in_groups = true;
+  plan.store_refusal_chance = 0;
+  plan.copies_change_every_ms = 0;  // which may part them
+}
+
+uint8_t choose_type(Contest::Kind kind, Prng& prng) {
+  constexpr std::array kOfQueues = {kTypeList, kTypeList, kTypeSet, kTypeSortedSet, kTypeStream};
+  switch (kind) {
+    case Contest::Kind::kFieldCounter:
+      return kTypeHash;
+    case Contest::Kind::kCart:
+      return prng.one_in(2) ? kTypeHash : kTypeSet;
+    case Contest::Kind::kQueue:
+      return kOfQueues[prng.below(kOfQueues.size())];
+    case Contest::Kind::kMoves:
+      return kTypeList;
+    case Contest::Kind::kBoard:
+      return kTypeSortedSet;
+    case Contest::Kind::kVisitors:
+      return kTypeHyperLogLog;
+    default:
+      return kTypeString;
   }
 }
 
-void add(Plan& plan, Contest::Kind kind, uint32_t keys) {
-  Contest& contest = plan.contests.emplace_back();
-  contest.kind = kind;
-  contest.first_key = static_cast<uint32_t>(plan.keys.size());
-  contest.keys = keys;
-  const bool has_elements = kind == Contest::Kind::kCart || kind == Contest::Kind::kQueue ||
-                            kind == Contest::Kind::kFieldCounter;
+void add(Plan& plan, Contest::Kind kind, uint32_t keys, Prng& prng) {
+  const uint8_t type = choose_type(kind, prng);
+  plan.contests.push_back({kind, static_cast<uint32_t>(plan.keys.size()), keys, type});
   plan.keys.insert(plan.keys.end(), keys,
-                   has_elements ? KeyClass::kElements : KeyClass::kContested);
+                   type == kTypeString ? KeyClass::kContested : KeyClass::kElements);
+}
+
+/// Of a plan with contests alone.
+void add_regroupings(Plan& plan) {
+  plan.places = 3;
+  plan.copies_change_every_ms = 0;
+  plan.keys.assign(plan.keys.size() * plan.places, KeyClass::kRegrouped);
 }
 
 }  // namespace
@@ -63,31 +84,33 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
   }
   // A flush comes to one node after the other, and deletes what some count on meanwhile.
   plan.flush_every_ms = 0;
-  const bool is_one_alone = prng.one_in(2);
-  const Contest::Kind alone = kinds[prng.below(kinds.size())];
-  for (const Contest::Kind kind : kinds) {
-    if (is_one_alone && kind != alone) {
-      continue;
-    }
-    if (kind == Contest::Kind::kAccounts) {
-      add(plan, kind, 3);
+  for (uint64_t left = prng.between(1, 2); left != 0; --left) {
+    const Contest::Kind kind = kinds[prng.below(kinds.size())];
+    if (kind == Contest::Kind::kAccounts || kind == Contest::Kind::kScripts ||
+        kind == Contest::Kind::kMoves) {
+      add(plan, kind, 3, prng);
       keep_together(plan);
-      plan.copies_change_every_ms = 0;  // which may part them
       continue;
     }
-    for (uint64_t count = prng.one_in(2) ? 1 : prng.between(2, 4); count != 0; --count) {
+    for (uint64_t count = prng.between(1, 2); count != 0; --count) {
       // Where quorums are sloppy, both sides of a cut may set and delete.
       const bool is_plain = kind == Contest::Kind::kResetCounter && plan.quorum.is_sloppy;
-      add(plan, is_plain ? Contest::Kind::kCounter : kind, 1);
+      add(plan, is_plain ? Contest::Kind::kCounter : kind, 1, prng);
     }
+  }
+  if (plan.clients == 0 && !plan.is_calmed && prng.one_in(3)) {
+    add_regroupings(plan);
   }
   if (!plan.rules.empty() || plan.copies_change_every_ms != 0) {
     Keyspace rule;
     rule.read = rule.write = plan.copies_change_every_ms != 0 ? 3 : 0;
     plan.rules.resize(plan.keys.size(), rule);
   }
-  plan.contest_clients = static_cast<uint32_t>(prng.between(3, 8));
+  plan.contest_clients = static_cast<uint32_t>(prng.between(4, 8));
   plan.contest_think_us_max = prng.one_in(3) ? 8'000 : prng.between(30'000, 100'000);
+  const uint32_t rush_percent = plan.contest_think_us_max < 10'000 ? 3 : 15;
+  plan.contest_rush_percent = prng.one_in(50) ? 100 : rush_percent;
+  plan.jobs_max = static_cast<uint32_t>(prng.one_in(50) ? 2 * kManyElements : prng.between(4, 24));
   plan.contest_keeps_node = prng.one_in(2);
   plan.lock_ms_max = static_cast<uint32_t>(prng.one_in(2) ? prng.between(200, 1'500)
                                                           : prng.between(4'000, 15'000));

@@ -1,10 +1,11 @@
-// Clients that share queues: lists at whose end they push jobs, and from whose beginning they take
-// them.
+// Clients that share queues of jobs: lists, sets, sorted sets and streams. Where a contest has
+// several lists, jobs are moved from the first to another one, and taken from there.
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "replication/types/element_request.h"
+#include "replication/types/sorted_set.h"
+#include "replication/types/stream_requests.h"
 #include "tests/sim/contest_client.h"
 
 namespace kindred::sim {
@@ -13,82 +14,169 @@ namespace {
 
 class QueueClient final : public ContestClient {
  public:
-  QueueClient(SimCluster& cluster, ContestJudge& judge, uint32_t number)
-      : ContestClient(Contest::Kind::kQueue, cluster, judge, number) {}
+  using ContestClient::ContestClient;
 
  private:
+  using What = ElementRequest::What;
+  using Link = TransactionProgram::Link;
+  using Jobs = std::vector<std::string>;
+
   void act(size_t contest) override {
-    switch (prng_.below(8)) {
-      case 0:
-        return look(contest);
-      case 1:
-      case 2:
-      case 3:
-        return take(contest);
-      default:
-        return push(contest);
+    const uint32_t keys = cluster_.plan().contests[contest].keys;
+    const auto last = static_cast<uint32_t>(keys == 1 ? 0 : prng_.between(1, keys - 1));
+    const uint64_t choice = prng_.below(8);
+    if (keys > 1 && prng_.one_in(2)) {
+      move(contest, last);
+    } else if (choice == 0) {
+      look(contest);
+    } else if (choice == 1 && type_of(contest) == kTypeStream) {
+      tend_stream(contest);
+    } else if (choice < 4 || judge_.queue(contest).waiting() >= cluster_.plan().jobs_max) {
+      take(contest, last);
+    } else {
+      push(contest);
     }
   }
 
-  Request on_list(size_t contest, const ElementRequest& request) const {
-    Request asked = on(contest, 0, OpKind::kModify, Modification::kElements);
-    asked.operation.value = Value::copied(encode_request(request));
-    return asked;
+  /// RPUSH, SADD, ZADD with the time as score, XADD.
+  Request adding(size_t contest, const Jobs& jobs) const {
+    const std::string score = score_bytes(static_cast<double>(cluster_.queue().now_us()));
+    ItemWriter fields;
+    fields.add(jobs.front());
+    fields.add("");
+    switch (type_of(contest)) {
+      case kTypeSortedSet:
+        return on_elements(contest, 0,
+                           {.what = What::kAddScored, .arguments = {score, jobs.front()}});
+      case kTypeStream:
+        return on_elements(
+            contest, 0,
+            {.what = What::kAddEntry,
+             .cursor = stream_flag::kAnyId,
+             .arguments = {bytes_of(StreamId{}), encode(StreamTrim{}), fields.bytes()}});
+      default:
+        return on_elements(contest, 0,
+                           {.what = type_of(contest) == kTypeList ? What::kPush : What::kPut,
+                            .arguments = std::vector<std::string_view>(jobs.begin(), jobs.end())});
+    }
   }
 
   void push(size_t contest) {
-    std::vector<std::string> jobs(prng_.between(1, 3));
-    ElementRequest request;
-    request.type = kTypeList;
-    request.what = ElementRequest::What::kPush;
+    Jobs jobs(has_values(type_of(contest)) ? 1 : prng_.between(1, 3));
     for (std::string& job : jobs) {
       job = std::to_string(number_) + ":" + std::to_string(++count_);
-      request.arguments.emplace_back(job);
     }
-    ask(
-        contest, on_list(contest, request), {Effect{}}, [](Call&, const Reply&) { return true; },
-        [this, contest, jobs](const Call& call, const Reply&) {
-          judge_.queue(contest).pushed(call, jobs);
+    ask(contest, adding(contest, jobs), [this, contest, jobs](const Call& call, const Reply&) {
+      judge_.queue(contest).pushed(call, jobs);
+    });
+  }
+
+  /// LPOP, SPOP, ZPOPMIN, XREADGROUP.
+  Request taking(size_t contest, uint32_t key, int64_t count) {
+    SortedRange lowest;
+    lowest.last = count - 1;
+    switch (type_of(contest)) {
+      case kTypeSet:
+        return on_elements(contest, key,
+                           {.what = What::kTake, .integer = count, .cursor = prng_.next()});
+      case kTypeSortedSet:
+        return on_elements(contest, key,
+                           {.what = What::kTakeRange, .arguments = {encode_range(lowest)}});
+      case kTypeStream:
+        return on_elements(contest, key,
+                           {.what = What::kReadGroup,
+                            .integer = count,
+                            .cursor = stream_flag::kNotPending,
+                            .arguments = {"", kGroup, "consumer"}});
+      default:
+        return on_elements(contest, key, {.what = What::kPop, .integer = count});
+    }
+  }
+
+  Jobs jobs_told(size_t contest, const Outcome& outcome) {
+    const Jobs items = items_of(outcome);
+    Jobs jobs;
+    for (size_t i = 0; i < items.size(); i += has_values(type_of(contest)) ? 2 : 1) {
+      if (type_of(contest) == kTypeStream) {
+        read_up_to_[contest] = id_from(items[i]).value();
+        jobs.emplace_back(ItemReader(items[i + 1]).next().value());
+      } else {
+        jobs.push_back(items[i]);
+      }
+    }
+    return jobs;
+  }
+
+  void take(size_t contest, uint32_t key) {
+    const uint64_t most = prng_.between(1, 2);
+    ask(contest, taking(contest, key, static_cast<int64_t>(most)),
+        [this, contest, most](const Call& call, const Reply& reply) {
+          const bool has_jobs = call.is_known() && reply.outcome.integer >= 0;
+          const Jobs jobs = has_jobs ? jobs_told(contest, reply.outcome) : Jobs();
+          cluster_.probes().add("taken_of_type_" + std::to_string(type_of(contest)), jobs.size());
+          judge_.queue(contest).took(call, jobs, most);
         });
   }
 
-  void take(size_t contest) {
-    ElementRequest request;
-    request.type = kTypeList;
-    request.what = ElementRequest::What::kPop;
-    request.integer = static_cast<int64_t>(prng_.between(1, 2));
-    ask(
-        contest, on_list(contest, request), {Effect{}}, [](Call&, const Reply&) { return true; },
-        [this, contest, most = request.integer](const Call& call, const Reply& reply) {
-          std::vector<std::string> jobs;
-          ItemReader items(reply.outcome.value.bytes());
-          for (size_t left = call.is_known() ? items.count() : 0; left > 0; --left) {
-            jobs.emplace_back(items.next().value_or(std::string_view()));
-          }
-          judge_.queue(contest).took(call, jobs, static_cast<size_t>(most));
-        });
+  /// XGROUP CREATE until it has read something; then XTRIM of what the group has read.
+  void tend_stream(size_t contest) {
+    const StreamTrim trim{.by = StreamTrim::By::kId, .id = read_up_to_[contest]};
+    ask(contest,
+        trim.id.is_zero()
+            ? on_elements(contest, 0,
+                          {.what = What::kCreateGroup,
+                           .cursor = stream_flag::kMakesStream,
+                           .arguments = {"", kGroup, bytes_of(trim.id)}})
+            : on_elements(contest, 0, {.what = What::kTrimEntries, .arguments = {encode(trim)}}),
+        nothing);
+  }
+
+  /// LMOVE, as a command or in a script. Whatever comes of it, the job is in one list.
+  void move(size_t contest, uint32_t to) {
+    TransactionProgram program;
+    program.keys = {program_key(contest, 0), program_key(contest, to)};
+    program.actions = {
+        {0, on_elements(contest, 0, {.what = What::kListEnd}).operation, Link::kTakeElement},
+        {1, on_elements(contest, to, {.what = What::kPush}).operation, Link::kPushElement},
+        {0, taking(contest, 0, 1).operation, Link::kIfSo}};
+    if (!prng_.one_in(3)) {
+      return ask(contest, together(contest, program), nothing);
+    }
+    draft(contest, {0, to}, [this, contest, program](Draft& keys) {
+      for (const Draft::Step& step : program.actions) {
+        keys.run(step);
+      }
+      keys.end_command();
+      ask(contest, written(contest, keys), nothing);
+    });
   }
 
   void look(size_t contest) {
-    Request request = on(contest, 0, OpKind::kRead, Modification::kNone);
-    request.operation.flags = op_flag::kWantState;
-    ask(
-        contest, std::move(request), {Effect{}}, [](Call&, const Reply&) { return true; },
-        [this, contest](const Call& call, const Reply& reply) {
+    const uint8_t type = type_of(contest);
+    const bool by_rank = (type == kTypeList || type == kTypeSortedSet) && prng_.one_in(2);
+    Request whole = on(contest, 0, OpKind::kRead, Modification::kNone);
+    whole.operation.flags = op_flag::kWantState;
+    ask(contest, by_rank ? range_of(contest, 0) : whole,
+        [=, this](const Call& call, const Reply& reply) {
           if (call.is_known()) {
-            judge_.queue(contest).seen(jobs_in(reply.outcome.state, reply.cluster_ms));
+            judge_.queue(contest).seen(by_rank
+                                           ? jobs_told(contest, reply.outcome)
+                                           : jobs_in(reply.outcome.state, type, reply.cluster_ms));
           }
         });
   }
 
+  static void nothing(const Call&, const Reply&) {}
+
   uint32_t count_ = 0;
+  std::map<size_t, StreamId> read_up_to_;  // by contest
 };
 
 }  // namespace
 
-std::unique_ptr<ContestClient> make_queue_client(SimCluster& cluster, ContestJudge& judge,
-                                                 uint32_t number) {
-  return std::make_unique<QueueClient>(cluster, judge, number);
+std::unique_ptr<ContestClient> make_queue_client(Contest::Kind kind, SimCluster& cluster,
+                                                 ContestJudge& judge, uint32_t number) {
+  return std::make_unique<QueueClient>(kind, cluster, judge, number);
 }
 
 }  // namespace kindred::sim

@@ -10,8 +10,7 @@ namespace {
 
 class TransferClient final : public ContestClient {
  public:
-  TransferClient(SimCluster& cluster, ContestJudge& judge, uint32_t number)
-      : ContestClient(Contest::Kind::kAccounts, cluster, judge, number) {}
+  using ContestClient::ContestClient;
 
  private:
   void act(size_t contest) override {
@@ -19,7 +18,9 @@ class TransferClient final : public ContestClient {
     const auto from = static_cast<uint32_t>(prng_.below(keys));
     const auto to = static_cast<uint32_t>((from + 1 + prng_.below(keys - 1)) % keys);
     const uint64_t choice = prng_.below(10);
-    if (choice < 2) {
+    if (cluster_.plan().contests[contest].kind == Contest::Kind::kScripts && prng_.one_in(2)) {
+      move_by_script(contest, from, to);
+    } else if (choice < 2) {
       pay_in(contest, from);
     } else if (choice < 5) {
       move(contest, from, to);
@@ -94,6 +95,36 @@ class TransferClient final : public ContestClient {
     action.operation.value = Value::copied(std::to_string(effect.value));
   }
 
+  /// Reads all three accounts. How much it moves depends on the one that it does not write.
+  void move_by_script(size_t contest, uint32_t from, uint32_t to) {
+    draft(contest, {0, 1, 2}, [=, this](Draft& keys) {
+      std::vector<Effect> effects(keys.size());
+      for (uint32_t key = 0; key < keys.size(); ++key) {
+        effects[key].key = key;
+        effects[key].is_watched = true;
+        effects[key].watched = effects[key].told = number_of(keys.run({key, Operation{}}));
+        keys.end_command();
+      }
+      const int64_t moved = effects[3 - from - to].told.value_or(0) % 2 == 0 ? 1 : 2;
+      for (const auto& [key, amount] : {std::pair{from, -moved}, std::pair{to, moved}}) {
+        Operation increment = on(contest, key, OpKind::kModify, Modification::kIncrement).operation;
+        increment.integer = amount;
+        effects.emplace_back(adding(key, amount)).told = keys.run({key, increment}).integer;
+        keys.end_command();
+      }
+      ask(
+          contest, written(contest, keys), effects,
+          [](Call&, const Reply& reply) { return reply.outcome.applied; }, nothing);
+    });
+  }
+
+  static std::optional<int64_t> number_of(const Outcome& read) {
+    const Siblings& found = read.state.siblings;
+    return found.empty()
+               ? std::nullopt
+               : std::optional<int64_t>(std::stoll(std::string(found.front().value.bytes())));
+  }
+
   /// MULTI, GET of all, EXEC.
   void look(size_t contest) {
     TransactionProgram program;
@@ -122,8 +153,8 @@ class TransferClient final : public ContestClient {
       Effect& effect = call.effects[i];
       if (effect.kind == Effect::Kind::kAdd) {
         effect.told = outcomes[i].integer;
-      } else if (effect.kind == Effect::Kind::kRead && !outcomes[i].state.siblings.empty()) {
-        effect.told = std::stoll(std::string(outcomes[i].state.siblings.front().value.bytes()));
+      } else if (effect.kind == Effect::Kind::kRead) {
+        effect.told = number_of(outcomes[i]);
       }
     }
     return true;
@@ -133,9 +164,9 @@ class TransferClient final : public ContestClient {
 
 }  // namespace
 
-std::unique_ptr<ContestClient> make_transfer_client(SimCluster& cluster, ContestJudge& judge,
-                                                    uint32_t number) {
-  return std::make_unique<TransferClient>(cluster, judge, number);
+std::unique_ptr<ContestClient> make_transfer_client(Contest::Kind kind, SimCluster& cluster,
+                                                    ContestJudge& judge, uint32_t number) {
+  return std::make_unique<TransferClient>(kind, cluster, judge, number);
 }
 
 }  // namespace kindred::sim

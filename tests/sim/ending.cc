@@ -275,7 +275,7 @@ void SimCluster::check_key(uint32_t key, const ClusterDocument& document) {
     is_first = false;
   }
   oracle_.check_final(key, state, met);
-  contest_judge_.found(key, state);
+  contest_judge_.found(key, place_by(document), state);
 }
 
 /// No member keeps what it does not own.

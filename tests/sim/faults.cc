@@ -277,7 +277,9 @@ void Faults::crash_machine() {
   cluster_.probes().add("machine_crash");
   end_process(node, true, may_forget);
   if (durability == Durability::kLogged) {
-    node.disk().lose_unsynced(cluster_.prng(Chance::kFaults).below(101));
+    const uint64_t percent = cluster_.prng(Chance::kFaults).below(101);
+    const uint64_t all_or_none = percent < 50 ? 0 : 100;
+    node.disk().lose_unsynced(cluster_.plan().stores_in_groups ? all_or_none : percent);
   }
   restart_later(node);
 }

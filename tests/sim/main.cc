@@ -74,27 +74,33 @@ bool is_peaceful_only = false;
 std::vector<Contest::Kind> contest_kinds;
 std::string contest_list;
 
+constexpr std::pair<const char*, Contest::Kind> kContests[] = {
+    {"counters", Contest::Kind::kCounter},
+    {"fields", Contest::Kind::kFieldCounter},
+    {"resets", Contest::Kind::kResetCounter},
+    {"locks", Contest::Kind::kLock},
+    {"transactions", Contest::Kind::kAccounts},
+    {"scripts", Contest::Kind::kScripts},
+    {"carts", Contest::Kind::kCart},
+    {"queues", Contest::Kind::kQueue},
+    {"moves", Contest::Kind::kMoves},
+    {"boards", Contest::Kind::kBoard},
+    {"visitors", Contest::Kind::kVisitors},
+};
+
 /// Of a list that commas part; none of an empty one. False where a word names no clients.
 bool choose_contests(const std::string& list) {
   contest_kinds.clear();
   contest_list = list;
   std::istringstream words(list);
   for (std::string word; std::getline(words, word, ',');) {
-    if (word == "counters") {
-      contest_kinds.push_back(Contest::Kind::kCounter);
-    } else if (word == "fields") {
-      contest_kinds.push_back(Contest::Kind::kFieldCounter);
-    } else if (word == "carts") {
-      contest_kinds.push_back(Contest::Kind::kCart);
-    } else if (word == "queues") {
-      contest_kinds.push_back(Contest::Kind::kQueue);
-    } else if (word == "resets") {
-      contest_kinds.push_back(Contest::Kind::kResetCounter);
-    } else if (word == "locks") {
-      contest_kinds.push_back(Contest::Kind::kLock);
-    } else if (word == "transactions") {
-      contest_kinds.push_back(Contest::Kind::kAccounts);
-    } else {
+    const size_t before = contest_kinds.size();
+    for (const auto& [name, kind] : kContests) {
+      if (word == name || word == "all") {
+        contest_kinds.push_back(kind);
+      }
+    }
+    if (contest_kinds.size() == before) {
       return false;
     }
   }
@@ -460,9 +466,11 @@ int main(int argc, char** argv) {
       sim::is_peaceful_only = true;
     } else if (name == "--clients") {
       if (!sim::choose_contests(value())) {
-        std::fprintf(stderr,
-                     "--clients wants some of counters, fields, carts, queues, resets, locks, "
-                     "transactions\n");
+        std::string names;
+        for (const auto& contest : sim::kContests) {
+          names.append(contest.first).append(",");
+        }
+        std::fprintf(stderr, "--clients wants some of %s or all\n", names.c_str());
         return 2;
       }
     } else if (name == "--twice") {

@@ -29,7 +29,7 @@ void Network::send(Number from, Number to, std::shared_ptr<const Parcel> parcel)
       return transmit(from, to, parcel);
     case State::kPausing:
       return;  // as the server does: what can't be sent is dropped
-    case State::kNone:
+    case State::kUndialled:
       link.pause_us = kFirstPauseUs;
       dial(from, to);
       [[fallthrough]];
@@ -127,7 +127,7 @@ void Network::reset_link(Number from, Number to) {
 void Network::process_ended(Number number, bool with_machine) {
   for (Number other = 1; other <= cluster_.node_count(); ++other) {
     Link& own = links_[number][other];
-    own.state = State::kNone;
+    own.state = State::kUndialled;
     ++own.version;
     own.waiting.clear();
     if (!with_machine && links_[other][number].state == State::kUp) {

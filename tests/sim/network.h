@@ -58,9 +58,9 @@ class Network {
   void heal() { cut_ = {}; }
 
  private:
-  enum class State : uint8_t { kNone, kDialling, kPausing, kUp };
+  enum class State : uint8_t { kUndialled, kDialling, kPausing, kUp };
   struct Link {
-    State state = State::kNone;
+    State state = State::kUndialled;
     uint64_t version = 0;  // grows with each change of state: timers of the past do nothing
     uint64_t process = 0;  // the other end's incarnation
     uint64_t pause_us = 0;

@@ -25,11 +25,11 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
           return one.operation->key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, Look>) {
           return one.keys.front().key.partition % slot_partitions % shards;
-        } else if constexpr (std::is_same_v<Type, LookedWrite>) {
+        } else if constexpr (std::is_base_of_v<LookedWrite, Type>) {
           return one.entries.front().key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
                              std::is_same_v<Type, KeyDigestsFetch> ||
-                             std::is_same_v<Type, RoundCall>) {
+                             std::is_same_v<Type, RoundCall> || std::is_same_v<Type, Votes>) {
           return one.partition % slot_partitions % shards;
         } else {
           return TableId::shard_of(one.id) % shards;
@@ -76,6 +76,7 @@ void SimNode::stop(bool with_machine) {
   has_met_all_ = false;
   early_.clear();
   membership_.reset();
+  routing_.reset();
   document_.reset();
   std::fill(mail_us_.begin(), mail_us_.end(), 0);
   for (auto& host : shards_) {
@@ -310,9 +311,8 @@ void SimNode::revert(uint32_t place) {
 
 /// Stores of a key end in order: one that ends takes the earlier ones with it; one that fails, the
 /// later ones, which stand on it.
-void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
+void SimNode::end_stores(uint32_t key, uint64_t number, bool ok, std::vector<PendingStore>& ended) {
   DiskKey& kept = disk_.at(key);
-  std::vector<PendingStore> ended;
   if (ok) {
     while (!kept.pending.empty() && kept.pending.front().number <= number) {
       ended.push_back(std::move(kept.pending.front()));
@@ -337,6 +337,17 @@ void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
       cluster_.probes().add("store_failed");
       revert(key);
       count_is_exact = false;
+    }
+  }
+}
+
+void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
+  std::vector<PendingStore> ended;
+  end_stores(key, number, ok, ended);
+  const bool ends_group = cluster_.plan().stores_in_groups && !ended.empty();
+  for (uint32_t place = 0; ends_group && place < disk_.size(); ++place) {
+    if (!disk_.at(place).pending.empty()) {
+      end_stores(place, disk_.at(place).pending.back().number, ok, ended);
     }
   }
   const uint64_t mine = incarnation;
@@ -385,7 +396,8 @@ bool SimNode::has_vote() const {
 }
 
 bool SimNode::idle() {
-  return is_ready() && std::all_of(shards_.begin(), shards_.end(), [](const auto& host) {
+  return is_ready() && (routing_ == nullptr || routing_->is_idle()) &&
+         std::all_of(shards_.begin(), shards_.end(), [](const auto& host) {
            return host->shard().operations_in_flight() == 0 && !host->shard().needs_tick();
          });
 }

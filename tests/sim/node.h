@@ -15,6 +15,7 @@
 #include "tests/sim/losses.h"
 #include "tests/sim/network.h"
 #include "tests/sim/oracle.h"
+#include "tests/sim/routing.h"
 #include "tests/sim/shard_host.h"
 
 namespace kindred::sim {
@@ -23,11 +24,12 @@ class SimCluster;
 
 /// A client's request as it comes to a node.
 struct Request {
-  Operation operation;     // its value is its own
-  uint32_t write = kNone;  // the oracle's number, of a write
-  std::string context;     // DPUT, DDEL: as text
-  bool is_forged = false;  // the context is no good
-  uint32_t lives_ms = 0;   // 0: for ever, or as the operation says
+  Operation operation;      // its value is its own
+  uint32_t write = kNone;   // the oracle's number, of a write
+  std::string context;      // DPUT, DDEL: as text
+  bool is_forged = false;   // the context is no good
+  bool is_by_name = false;  // its key may lie elsewhere than its name says
+  uint32_t lives_ms = 0;    // 0: for ever, or as the operation says
 };
 
 /// What a client is told.
@@ -80,6 +82,8 @@ class SimNode final : public MembershipPorts {
   Now now() const;
   Disk& disk() { return disk_; }
   Membership& membership() { return *membership_; }
+  /// Null where the plan has no regroupings, and before the first document.
+  SimRouting* routing() { return routing_.get(); }
   /// As installed last by this run; null before.
   std::shared_ptr<const ClusterDocument> document() const { return document_; }
   /// A worker has the partitions of all layers of its slots.
@@ -188,6 +192,7 @@ class SimNode final : public MembershipPorts {
   bool read_context(Request& request);
   void write_context(Reply& reply, const Waiting& waiting);
   void store_done(uint32_t key, uint64_t number, bool ok);
+  void end_stores(uint32_t key, uint64_t number, bool ok, std::vector<PendingStore>& ended);
   void revert(uint32_t place);
   bool note(const std::string& text) const;
 
@@ -199,6 +204,7 @@ class SimNode final : public MembershipPorts {
 
   // Of the process that runs.
   std::unique_ptr<Membership> membership_;
+  std::unique_ptr<SimRouting> routing_;
   bool in_membership_step_ = false;
   uint64_t timer_us_ = 0;
   std::shared_ptr<const ClusterDocument> document_;

@@ -190,7 +190,7 @@ void SimNode::persist(const NodeRecord& record, PersistToken token) {
   });
 }
 
-void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId /*self*/,
+void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
                         bool copies_filling) {
   if (document_ != nullptr && document->flush_stamp > document_->flush_stamp) {
     count_is_exact = false;  // what is written meanwhile is counted again only by a restart
@@ -212,6 +212,11 @@ void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId 
     } else {
       post(i, [this, i, installed = document_, fresh] { install_in_shard(i, installed, fresh); });
     }
+  }
+  if (cluster_.plan().places > 1) {
+    routing_ =
+        routing_ != nullptr ? std::move(routing_) : std::make_unique<SimRouting>(*this, self);
+    routing_->set_cluster(document_);
   }
 }
 
@@ -306,6 +311,9 @@ void SimNode::take_inventory(uint8_t index) {
 }
 
 void SimNode::alive_changed(NodeId member, bool is_up) {
+  if (routing_ != nullptr) {
+    routing_->set_alive(member, is_up);
+  }
   note("takes node " + std::to_string(peers_[member]) + " for " + (is_up ? "up" : "down"));
   cluster_.probes().add(is_up ? "seen_up" : "seen_down");
   cluster_.membership_judge().alive_changed(number_, peers_[member], member, is_up);
@@ -384,7 +392,7 @@ void SimNode::ask_edit(Membership::DocumentEdit edit, ChangeDone done) {
   const ChangeToken token = ++last_change_;
   changes_.emplace(token, std::move(done));
   later(0, [this, token, edit = std::move(edit)] {
-    note("is asked for another n of a keyspace");
+    note("is asked to change keyspaces");
     step_membership(
         [&](Membership& membership, LocalTime now) { membership.request_edit(token, edit, now); });
   });

@@ -45,6 +45,9 @@ void SimNode::take(ClientToken token, Request request) {
     request.operation.expire_at_ms = now().cluster_ms + request.lives_ms;
     cluster_.oracle().set_expiry(request.write, request.operation.expire_at_ms);
   }
+  if (routing_ != nullptr && request.is_by_name) {
+    return routing_->submit(token, request.operation);
+  }
   shard_of_partition(request.operation.key.partition)
       .submit(token, request.operation, request.write);
 }
@@ -77,6 +80,9 @@ void SimNode::refuse(ClientToken token, bool is_refused) {
 
 void SimNode::answer(ClientToken token, Outcome&& outcome,
                      const std::function<Knowledge(uint32_t)>& met) {
+  if (routing_ != nullptr && routing_->takes_answer(token, outcome)) {
+    return;
+  }
   const auto place = waiting_.find(token);
   if (place == waiting_.end()) {
     return cluster_.oracle().fail("a request was answered twice");
@@ -84,7 +90,7 @@ void SimNode::answer(ClientToken token, Outcome&& outcome,
   const Waiting waiting = std::move(place->second);
   waiting_.erase(place);
   Reply reply;
-  reply.met = met(waiting.key);
+  reply.met = waiting.key < cluster_.plan().common_keys() ? met(waiting.key) : nullptr;
   reply.outcome = std::move(outcome);
   reply.cluster_ms = now().cluster_ms;
   reply.is_early = waiting.is_early;

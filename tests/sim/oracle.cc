@@ -193,6 +193,9 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
 }
 
 Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause) {
+  if (plan_.keys[key] == KeyClass::kRegrouped) {
+    return nullptr;
+  }
   Knowledge met = cause.met;
   bool added = false;
   auto add_own = [&](const Dot& dot) {
@@ -325,6 +328,9 @@ void Oracle::reaped(uint32_t key, const State& state, const Knowledge& met, uint
 
 Knowledge Oracle::shown(uint32_t key, const State& state) {
   Knowledge result;
+  if (plan_.keys[key] == KeyClass::kElements) {
+    return result;  // nobody asks: they stand beside each other
+  }
   for (const Sibling& sibling : state.siblings) {
     const uint32_t number = number_of(key, sibling.dot);
     if (number != kNone) {

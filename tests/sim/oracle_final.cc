@@ -194,6 +194,9 @@ void Oracle::check_log(uint32_t key, const State& state) {
 }
 
 void Oracle::check_final(uint32_t key, const State& state, const Knowledge& met) {
+  if (plan_.keys[key] == KeyClass::kRegrouped) {
+    return;
+  }
   check_values(key, state, "a copy");
   if (failed()) {
     return;

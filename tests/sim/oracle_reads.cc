@@ -214,7 +214,7 @@ void Oracle::end_scan(const ScanCheck& check) {
     if (check.must_show[key] && !check.seen[key] && !may_delete_since(key, check.began_us)) {
       return fail("a scan misses key " + std::to_string(key) + ", which lived all the time");
     }
-    if (check.seen[key] && keys_[key].writes.empty()) {
+    if (check.seen[key] && keys_[key].writes.empty() && keys_[key].dots.empty()) {
       return fail("a scan shows key " + std::to_string(key) + ", which nobody ever wrote");
     }
   }

@@ -255,6 +255,7 @@ std::string describe(const Plan& plan) {
          number("contest_clients", plan.contest_clients) +
          number("contest_think_us", plan.contest_think_us_max) +
          number("contest_keeps_node", plan.contest_keeps_node ? 1 : 0) +
+         number("rush_percent", plan.contest_rush_percent) + number("places", plan.places) +
          number("lock_ms", plan.lock_ms_max) + number("calmed", plan.is_calmed ? 1 : 0) +
          number("reap", plan.reap_every_ms) + number("grace_ms", plan.tombstone_grace_ms);
 }

@@ -21,6 +21,7 @@ enum class KeyClass : uint8_t {
   kShortLived,  // SET and SET NX with a time to live of seconds, GET
   kContested,   // of a contest, judged by what its clients are told
   kElements,    // the same, a hash or list: its versions stand beside each other by design
+  kRegrouped,   // of a contest, and carried from place to place: the oracle does not follow that
 };
 
 /// Keys for which clients contend with requests that depend on what is there.
@@ -31,12 +32,17 @@ struct Contest {
     kResetCounter,  // which is also set, deleted and given an end
     kLock,
     kAccounts,  // of one partition, with transfers between them
-    kCart,      // a hash to which is added, and from which is taken
-    kQueue,     // a list to which is added at the end, and taken from the beginning
+    kScripts,   // the same, by scripts too
+    kCart,      // a hash or set to which is added, and from which is taken
+    kQueue,     // a list, set, sorted set or stream of jobs, each of which is taken once
+    kMoves,     // lists of one partition: jobs move from the first to the others
+    kBoard,     // a sorted set whose scores change
+    kVisitors,  // a HyperLogLog
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
   uint32_t keys = 1;
+  uint8_t type = kTypeString;  // of its keys
 };
 
 /// How the nodes find each other.
@@ -68,7 +74,11 @@ struct Plan {
   std::vector<Contest> contests;
   uint32_t contest_clients = 0;
   uint64_t contest_think_us_max = 40'000;
-  bool contest_keeps_node = false;  // each asks one node as long as that answers
+  bool contest_keeps_node = false;      // each asks one node as long as that answers
+  uint32_t contest_rush_percent = 100;  // of the time; else they pause for much longer
+  uint32_t jobs_max = 20;               // about so many wait in a queue
+  /// Contested keys go through so many places, as their keyspace is put together in other ways.
+  uint32_t places = 1;
   uint32_t lock_ms_max = 1'000;
   bool is_calmed = false;  // nothing fails, so that nothing need
 
@@ -89,6 +99,7 @@ struct Plan {
   uint64_t load_failure_chance = 0;
   uint64_t store_failure_chance = 0;
   uint64_t store_refusal_chance = 0;
+  bool stores_in_groups = false;  // all that waits is stored or fails as one; else key by key
   uint64_t sync_us_max = 3'000;
   uint64_t stall_us_max =
       500'000;  // of one store in 200; one load or node record in 20 takes most of it
@@ -129,6 +140,10 @@ struct Plan {
 
   /// Keys before those of contests.
   size_t common_keys() const { return contests.empty() ? keys.size() : contests.front().first_key; }
+  /// Where a contest's key lies after so many regroupings.
+  uint32_t key_at_place(uint32_t key, uint32_t place) const {
+    return key + place * static_cast<uint32_t>(keys.size() - common_keys()) / places;
+  }
   uint8_t read_quorum(uint32_t key) const {
     return rules.empty() || rules[key].read == 0 ? quorum.read : rules[key].read;
   }
@@ -145,7 +160,9 @@ struct Plan {
     return read_quorum(key) + write_quorum(key) > replicas && 2 * write_quorum(key) > replicas;
   }
   /// Operators ask for changes that a majority of members has to agree on.
-  bool changes_document() const { return ring_change_every_ms != 0 || copies_change_every_ms != 0; }
+  bool changes_document() const {
+    return ring_change_every_ms != 0 || copies_change_every_ms != 0 || places > 1;
+  }
   /// No node, link or device fails; what members want may change.
   bool is_peaceful() const {
     return cut_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&

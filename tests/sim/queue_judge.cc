@@ -8,18 +8,32 @@
 #include <utility>
 
 #include "replication/types/elements.h"
+#include "replication/types/sorted_set.h"
+#include "replication/types/stream.h"
 
 namespace kindred::sim {
 
-std::vector<std::string> jobs_in(const State& state, uint64_t now_ms) {
+std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_ms) {
   std::vector<std::string> jobs;
-  for (const Element& element : Elements(state, kTypeList, now_ms).all()) {
+  if (type == kTypeStream) {
+    const Stream stream = read_stream(state, now_ms, StreamReader::Parts::kAll);
+    const StreamGroup* group = stream.find_group(kGroup);
+    for (const StreamEntry& entry : stream.entries) {
+      if (group == nullptr || entry.id > group->last_id) {
+        jobs.emplace_back(ItemReader(entry.fields).next().value());
+      }
+    }
+    return jobs;
+  }
+  for (const Element& element : type == kTypeSortedSet ? sorted_members(state, now_ms)
+                                                       : Elements(state, type, now_ms).all()) {
     jobs.emplace_back(element.name);
   }
   return jobs;
 }
 
 void QueueJudge::pushed(const Call& call, const std::vector<std::string>& jobs) {
+  pushed_ += call.is_known() ? jobs.size() : 0;
   for (const std::string& job : jobs) {
     // One that was taken before its client was told that it is there is known already.
     Job& its = jobs_[job];
@@ -29,6 +43,7 @@ void QueueJudge::pushed(const Call& call, const std::vector<std::string>& jobs) 
 }
 
 void QueueJudge::took(const Call& call, const std::vector<std::string>& jobs, size_t most) {
+  taken_ += jobs.size();
   may_be_taken_ += call.is_known() ? 0 : most;
   for (size_t i = 0; i < jobs.size(); ++i) {
     Job& job = jobs_[jobs[i]];
@@ -42,22 +57,27 @@ void QueueJudge::took(const Call& call, const std::vector<std::string>& jobs, si
 }
 
 void QueueJudge::found(std::vector<std::string> jobs) {
-  left_ = jobs;
+  left_.insert(left_.end(), jobs.begin(), jobs.end());
   seen(std::move(jobs));
 }
 
-std::string QueueJudge::check(bool is_sure, uint64_t error_us) const {
-  std::string flaw = flaw_;
-  for (const auto& look :
-       {check_left(jobs_), check_lost(jobs_), check_turns(jobs_, is_sure, error_us),
-        check_views(jobs_, error_us), check_one_order()}) {
-    flaw = flaw.empty() ? look : flaw;
-  }
-  return flaw;
+std::string QueueJudge::check_each_once() const {
+  const std::string flaw = flaw_.empty() ? check_left(jobs_) : flaw_;
+  return flaw.empty() ? check_lost(jobs_) : flaw;
+}
+
+std::string QueueJudge::check_order(bool is_sure, uint64_t error_us) const {
+  std::string flaw = check_turns(jobs_, is_sure, error_us);
+  flaw = flaw.empty() ? check_views(jobs_, error_us) : flaw;
+  return flaw.empty() ? check_one_order() : flaw;
 }
 
 std::string QueueJudge::check_left(const Jobs& jobs) const {
+  std::set<std::string> names;
   for (const std::string& name : left_) {
+    if (!names.insert(name).second) {
+      return "a queue has " + name + " twice";
+    }
     const auto job = jobs.find(name);
     if (job == jobs.end() || job->second.pushed.began_us == 0) {
       return "a queue has " + name + ", which nobody pushed";
@@ -101,9 +121,16 @@ bool is_before(const Call& first, const Call& second, bool is_first_in_call, uin
 
 /// Of two jobs of one client the later is not taken earlier.
 std::string QueueJudge::check_turns(const Jobs& jobs, bool is_sure, uint64_t error_us) const {
+  std::map<uint32_t, std::vector<const Jobs::value_type*>> taken;  // by who pushed them
+  for (const auto& job : jobs) {
+    if (job.second.is_taken) {
+      taken[job.second.pushed.client].push_back(&job);
+    }
+  }
   for (const auto& [first_name, first] : jobs) {
-    for (const auto& [second_name, second] : jobs) {
-      if (!first.is_taken || !second.is_taken ||
+    for (const auto* other : taken[first.pushed.client]) {
+      const auto& [second_name, second] = *other;
+      if (!first.is_taken ||
           !is_before(first.pushed, second.pushed, first.place < second.place, error_us)) {
         continue;
       }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -10,8 +11,11 @@
 
 namespace kindred::sim {
 
-/// The elements of a list in their order.
-[[nodiscard]] std::vector<std::string> jobs_in(const State& state, uint64_t now_ms);
+/// The consumer group of a queue that is a stream.
+inline constexpr std::string_view kGroup = "workers";
+
+/// The jobs that wait in a queue of that type, in their order.
+[[nodiscard]] std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_ms);
 
 /// Judges one queue: a list at whose end clients push jobs, each once, and from whose beginning
 /// they take them.
@@ -23,11 +27,16 @@ class QueueJudge {
   void took(const Call& call, const std::vector<std::string>& jobs, size_t most);
   /// All that a client, or at the end every copy, was shown.
   void seen(std::vector<std::string> jobs) { views_.push_back(std::move(jobs)); }
+  /// Of each of its keys.
   void found(std::vector<std::string> jobs);
+  /// So many jobs wait at least.
+  size_t waiting() const { return pushed_ - std::min(pushed_, taken_ + may_be_taken_); }
 
   /// What is wrong, for people; empty: nothing. `error_us`: how much earlier a job of a client may
   /// have been stamped than its last one, as nobody knew of that.
-  [[nodiscard]] std::string check(bool is_sure, uint64_t error_us) const;
+  [[nodiscard]] std::string check_order(bool is_sure, uint64_t error_us) const;
+  /// The same of what holds in any order: no job is lost, made up, or there twice.
+  [[nodiscard]] std::string check_each_once() const;
 
  private:
   struct Job {
@@ -47,6 +56,8 @@ class QueueJudge {
 
   Jobs jobs_;
   std::map<uint32_t, size_t> jobs_of_client_;
+  size_t pushed_ = 0;  // as clients were told
+  size_t taken_ = 0;
   size_t may_be_taken_ = 0;  // by requests of unknown outcome
   std::vector<std::vector<std::string>> views_;
   std::vector<std::string> left_;

@@ -95,31 +95,6 @@ void ShardHost::lost(uint32_t place, const State& lost, const State& shown) {
   end();
 }
 
-/// Requests under way may have loaded what the engine then refused.
-void ShardHost::note_reverted(uint32_t key, const Knowledge& met) {
-  Reading& reverted = reverted_[key];
-  reverted = Reading{key, join(reverted.met, met), cluster_.queue().now_us()};
-}
-
-/// A SET is stamped again as the first round left it; a read-modify-write is computed again
-/// instead, on all that its copy holds.
-uint32_t ShardHost::restamped_dot(uint32_t write) const {
-  const auto first = first_dot_.find(write);
-  return first == first_dot_.end() ? kNone : first->second;
-}
-
-/// The dot that a SET's first round wrote.
-void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor) {
-  if (write == kNone || cluster_.oracle().write(write).kind != OpKind::kSet) {
-    return;
-  }
-  for (const CausalContext::Entry& entry : state.context.vector()) {
-    if (entry.actor == actor) {
-      first_dot_.try_emplace(write, cluster_.oracle().number_of(key, Dot{entry.stamp, actor}));
-    }
-  }
-}
-
 void ShardHost::set_cluster(const std::shared_ptr<const ClusterDocument>& document,
                             CopyState fresh) {
   begin(Step{});
@@ -159,7 +134,8 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
     const auto reading = reading_.find(fetched->id);
     if (TableId::kind_of(fetched->id) == IdKind::kLateWrite && reading != reading_.end()) {
       // It is merged as if it had been sent, and then the changes that waited for it.
-      step.brought = join(ghost.met, changes_met_[reading->second.key]);
+      step.entries.assign(changes_met_.begin(), changes_met_.end());
+      step.entries.emplace_back(reading->second.key, ghost.met);
     }
   } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
     step.key = cluster_.key_index(fetch->key);
@@ -178,6 +154,10 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
       Knowledge& all = changes_met_[key];
       all = written->follows.empty() ? all : join(all, met);
     }
+  } else if (std::holds_alternative<Proposal>(message)) {
+    for (const auto& [key, met] : ghost.entries) {
+      proposed_met_[key] = join(proposed_met_[key], met);
+    }
   } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
     step.write = ghost.write;
     step.key = cluster_.key_index(pass_on->operation->key);
@@ -189,7 +169,7 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
     step.answer = ghost.met;
   }
   begin(step);
-  range_ghosts_ = ghost.entries;
+  range_ghosts_ = step.entries.empty() ? ghost.entries : step.entries;
   shard_.receive(from, message, node_.now());
   range_ghosts_.clear();
   end();
@@ -350,7 +330,7 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
   if (node_.disk_trouble() != StorageTrouble::kNone) {
     cluster_.probes().add("store_in_trouble");
     const bool waits = durability != Durability::kMemory || !kept.pending.empty();
-    if (!waits || cluster_.prng(Chance::kEngine).one_in(2)) {
+    if (!waits || cluster_.plan().stores_in_groups || cluster_.prng(Chance::kEngine).one_in(2)) {
       node_.note_refused_write();
       return StoreStatus::kFailed;
     }
@@ -370,7 +350,8 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     cause.modify = asked.kind == OpKind::kModify ? write : kNone;
   }
   cause.restamped_dot = restamped_dot(write);
-  cause.met = join(join(held(index), step_.brought), read_by_step(index));
+  cause.met =
+      join(join(held(index), step_.brought), join(read_by_step(index), proposed_met_[index]));
   if (const auto reverted = reverted_.find(index);
       write != kNone && reverted != reverted_.end() &&
       cluster_.oracle().write(write).invoked_us <= reverted->second.began_us) {
@@ -459,7 +440,7 @@ StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreTok
   const bool waits = durability != Durability::kMemory || !kept.pending.empty();
   const bool is_in_trouble = node_.disk_trouble() != StorageTrouble::kNone;
   if (!waits || (durability == Durability::kLogged && kept.pending.empty() && !is_in_trouble &&
-                 prng.one_in(2))) {
+                 !plan.stores_in_groups && prng.one_in(2))) {
     node_.disk().log(disk_place, kept.visible);
     return StoreStatus::kDone;
   }

@@ -118,6 +118,7 @@ class ShardHost final : public ShardPorts {
   Knowledge read_by_step(uint32_t key) const;
   Knowledge answer_met(uint32_t key) const;
   Ghost ghost_of(NodeId to, const Message& message);
+  KeysMet note_proposal(const Proposal& proposal);
   uint32_t write_of(uint64_t id);
   uint32_t restamped_dot(uint32_t write) const;
   void note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor);
@@ -142,8 +143,9 @@ class ShardHost final : public ShardPorts {
   std::unordered_map<ClientToken, uint32_t> asked_;            // by client's request: the write
   std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;  // by asker and its op
   std::unordered_map<uint32_t, uint32_t> first_dot_;           // by SET
-  std::unordered_map<uint32_t, Knowledge> changes_met_;  // by key: what came with changes of it
-  KeysMet range_ghosts_;                                 // of the reply being taken in
+  std::unordered_map<uint32_t, Knowledge> changes_met_;   // by key: what came with changes of it
+  std::unordered_map<uint32_t, Knowledge> proposed_met_;  // the same, with proposals
+  KeysMet range_ghosts_;                                  // of the reply being taken in
   std::map<std::pair<NodeId, uint64_t>, std::vector<uint32_t>> looked_at_;  // by asker and its look
 };
 

@@ -88,6 +88,31 @@ void ShardHost::gather(uint32_t key, const Knowledge& met) {
   }
 }
 
+/// Requests under way may have loaded what the engine then refused.
+void ShardHost::note_reverted(uint32_t key, const Knowledge& met) {
+  Reading& reverted = reverted_[key];
+  reverted = Reading{key, join(reverted.met, met), cluster_.queue().now_us()};
+}
+
+/// A SET is stamped again as the first round left it; a read-modify-write is computed again
+/// instead, on all that its copy holds.
+uint32_t ShardHost::restamped_dot(uint32_t write) const {
+  const auto first = first_dot_.find(write);
+  return first == first_dot_.end() ? kNone : first->second;
+}
+
+/// The dot that a SET's first round wrote.
+void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor) {
+  if (write == kNone || cluster_.oracle().write(write).kind != OpKind::kSet) {
+    return;
+  }
+  for (const CausalContext::Entry& entry : state.context.vector()) {
+    if (entry.actor == actor) {
+      first_dot_.try_emplace(write, cluster_.oracle().number_of(key, Dot{entry.stamp, actor}));
+    }
+  }
+}
+
 /// What the answer to a read of `key` shows.
 Knowledge ShardHost::answer_met(uint32_t key) const {
   if (step_.is_answer) {
@@ -97,6 +122,27 @@ Knowledge ShardHost::answer_met(uint32_t key) const {
     return met_of(place->second, key);
   }
   return step_.key != kNone ? held(key) : join(held(key), read_by_step(key));
+}
+
+/// Its events are met by who holds it, before any copy stores them.
+ShardHost::KeysMet ShardHost::note_proposal(const Proposal& proposal) {
+  KeysMet all;
+  for (const RangeEntry& entry : proposal.entries) {
+    const uint32_t key = cluster_.key_index(entry.key);
+    Knowledge& met = proposed_met_[key];
+    State state;
+    if (cluster_.oracle().number_of(key, proposal.dot) == kNone &&
+        decode(entry.key, entry.record, &state)) {
+      StoreCause cause;
+      cause.modify = write_of(proposal.id);
+      cause.met = join(join(held(key), read_by_step(key)), met);
+      cause.shown_before = shown(key, /*by_hints=*/false);
+      state.context.raise(proposal.dot.actor, proposal.dot.stamp);
+      met = cluster_.oracle().stored(key, state, proposal.dot.actor, cause);
+    }
+    all.emplace_back(key, met);
+  }
+  return all;
 }
 
 Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
@@ -143,6 +189,8 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
       const uint32_t key = cluster_.key_index(entry.key);
       ghost.entries.emplace_back(key, held(key));
     }
+  } else if (const auto* proposal = std::get_if<Proposal>(&message)) {
+    ghost.entries = note_proposal(*proposal);
   } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
     ghost.write = write_of(pass_on->id);
   } else if (const auto* answer = std::get_if<PassOnReply>(&message)) {

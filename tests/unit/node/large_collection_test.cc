@@ -62,7 +62,8 @@ class LargeCollection : public ::testing::Test {
   }
 
   /// A change of the key by another node. `follows`: see LookedWrite.
-  void receive_change(const Dot& dot, std::string_view name, Stamp follows) {
+  void receive_change(const Dot& dot, std::string_view name, Stamp follows,
+                      std::span<const Basis> bases = {}) {
     State change;
     Sibling element = new_element(kTypeSet, {name, {}});
     element.dot = dot;
@@ -76,6 +77,7 @@ class LargeCollection : public ::testing::Test {
     message.dot = dot;
     message.entries = {&entry, 1};
     message.follows = {&follows, 1};
+    message.bases = bases;
     node_.shard().receive(2, message, node_.now);
   }
 
@@ -137,6 +139,14 @@ TEST_F(LargeCollection, AChangeOfWhatIsMissingWaitsForTheState) {
   node_.answer(asked.front(), whole);
   EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kStored);
   EXPECT_EQ(node_.ports.held("k").siblings.size(), kElements + 2);
+}
+
+TEST_F(LargeCollection, AChangeWaitsForWhatOthersWroteBeforeIt) {
+  EXPECT_EQ(write_sent("own").as<LookedWrite>()->bases.front().dot, state_.siblings.back().dot);
+  const Basis missed{0, {stamp_ms_from(node_.now, -10), kWriter}};
+  receive_change({stamp_ms_from(node_.now, 5), 78}, "new", 1, {&missed, 1});
+  EXPECT_TRUE(node_.ports.take<ReplicateAck>().empty());
+  EXPECT_EQ(node_.ports.take<Fetch>().size(), 1U);
 }
 
 TEST_F(LargeCollection, WhatCannotWaitIsAskedForAsAWhole) {

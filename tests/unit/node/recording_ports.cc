@@ -156,12 +156,12 @@ Message RecordingPorts::keep(const Message& message) {
     }
     look_reply->held = held;
   } else if (auto* write = std::get_if<LookedWrite>(&kept)) {
-    std::vector<RangeEntry>& entries = entries_.emplace_back();
-    for (const RangeEntry& entry : write->entries) {
-      entries.push_back({keep(entry.key), keep(entry.record)});
-    }
-    write->entries = entries;
-    write->follows = follows_.emplace_back(write->follows.begin(), write->follows.end());
+    writes_.emplace_back().keep(0, *write);
+    *write = writes_.back().message();
+  } else if (auto* proposal = std::get_if<Proposal>(&kept)) {
+    writes_.emplace_back().keep(0, *proposal);
+    static_cast<LookedWrite&>(*proposal) = writes_.back().message();
+    proposal->voters = voters_.emplace_back(proposal->voters.begin(), proposal->voters.end());
   } else if (auto* tree_fetch = std::get_if<TreeFetch>(&kept)) {
     nodes_.emplace_back(tree_fetch->nodes.begin(), tree_fetch->nodes.end());
     tree_fetch->nodes = nodes_.back();

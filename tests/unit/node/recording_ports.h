@@ -9,6 +9,7 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/ports/ports.h"
+#include "replication/replica/kept_write.h"
 
 namespace kindred::node_test {
 
@@ -126,7 +127,8 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   std::deque<Operation> operations_;
   std::deque<Outcome> outcomes_;
   std::deque<std::vector<RangeEntry>> entries_;
-  std::deque<std::vector<Stamp>> follows_;
+  std::deque<KeptWrite> writes_;
+  std::deque<std::vector<NodeId>> voters_;
   std::deque<std::vector<uint32_t>> nodes_;
   std::deque<std::vector<uint64_t>> hashes_;
   std::deque<std::vector<StateDigest>> digests_;

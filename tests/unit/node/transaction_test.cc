@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "replication/types/draft.h"
 #include "tests/unit/node/node.h"
 
 // Transactions on several keys of a partition: "a" and "b".
@@ -56,7 +57,19 @@ std::string value_held(const Node& node, std::string_view key) {
   return state.siblings.empty() ? "" : text(state.siblings[0].value);
 }
 
-/// Answers each look with what the node itself holds of its keys.
+/// Node 2 votes for all that was proposed to it.
+void agree(Node& node) {
+  for (const Sent& sent : node.ports.take<Proposal>()) {
+    const Proposal& proposal = *sent.as<Proposal>();
+    if (sent.to == 2) {
+      node.shard().receive(
+          2, Votes{proposal.id, kPartition, proposal.dot, {.guards = 0b11, .ayes = 0b10}},
+          node.now);
+    }
+  }
+}
+
+/// Answers each look with what the node itself holds of its keys, and agrees to what follows.
 void answer_with_held(Node& node, const std::vector<Sent>& looks) {
   for (const Sent& look : looks) {
     std::vector<State> states;
@@ -65,6 +78,7 @@ void answer_with_held(Node& node, const std::vector<Sent>& looks) {
     }
     node.answer_look(look, states);
   }
+  agree(node);
 }
 
 TEST(TransactionOfSeveralKeys, ASingleNodeCarriesItOutWithinTheStep) {
@@ -87,6 +101,8 @@ TEST(TransactionOfSeveralKeys, AllAreReadAtOnceAndWrittenAsOne) {
   ASSERT_EQ(looks[0].as<Look>()->keys.size(), 2U);
   EXPECT_TRUE(node.ports.stores.empty());
   node.answer_look(looks[0], {register_state({stamp_ms_from(node.now, -5), 9}, "41"), State{}});
+  EXPECT_TRUE(node.ports.stores.empty()) << "not before the vote";
+  agree(node);
   EXPECT_EQ(node.ports.stores.size(), 2U) << "within one step";
   const std::vector<Sent> writes = node.ports.take<LookedWrite>();
   ASSERT_EQ(writes.size(), 2U) << "one to each owner";
@@ -227,8 +243,9 @@ TEST(TransactionOfSeveralKeys, AWriteWithoutItsQuorumIsUnknown) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(TransactionOfSeveralKeys, WithoutRoomForItsWritesNothingIsApplied) {
+TEST(TransactionOfSeveralKeys, WithoutAVoteAndWithoutRoomNothingIsApplied) {
   Node node;
+  node.shard().set_skills(3, {.proposals = false});
   node.ports.store_status = StoreStatus::kFailed;
   const ClientToken token = node.submit(add_to_both());
   answer_with_held(node, node.ports.take<Look>());
@@ -307,6 +324,108 @@ TEST(TransactionOfSeveralKeys, KeysOfAnotherPartitionAreRefused) {
   ASSERT_TRUE(node.replied(token));
   EXPECT_NE(node.outcome(token).code, OutcomeCode::kOk);
   EXPECT_EQ(node.shard().operations_in_flight(), 0U);
+}
+
+TEST(TransactionOfSeveralKeys, WhatIsAgreedIsStoredOnceThereIsRoom) {
+  Node node;
+  node.ports.store_status = StoreStatus::kFailed;
+  const ClientToken token = node.submit(add_to_both());
+  answer_with_held(node, node.ports.take<Look>());
+  EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
+  node.ports.store_status = StoreStatus::kDone;
+  node.pass_ms(500);
+  EXPECT_EQ(value_held(node, "a") + value_held(node, "b"), "11");
+  EXPECT_EQ(node.shard().operations_in_flight(), 0U);
+}
+
+TEST(TransactionOfSeveralKeys, OneThatWasVotedDownIsComputedAgain) {
+  Node node;
+  const ClientToken token = node.submit(add_to_both());
+  node.answer_look(node.ports.take<Look>().at(0), {State{}, State{}});
+  const Proposal first = *node.ports.take<Proposal>().at(0).as<Proposal>();
+  node.shard().receive(2, Votes{first.id, kPartition, first.dot, {.declined = 0b110}}, node.now);
+  EXPECT_TRUE(node.ports.stores.empty());
+  answer_with_held(node, node.ports.take<Look>());
+  node.ack_looked(node.ports.take<LookedWrite>().at(0));
+  EXPECT_EQ(integers_of(node.outcome(token)), (std::vector<int64_t>{1, 1}));
+}
+
+TEST(TransactionOfSeveralKeys, APutDuringTheVoteStandsBesideIt) {
+  Node node;
+  node.submit(add_to_both());
+  node.answer_look(node.ports.take<Look>().at(0), {State{}, State{}});
+  Operation put = Node::operation(OpKind::kPut, "v");
+  put.key = Node::key("a");
+  node.submit(put);
+  node.pass_ms(100);
+  EXPECT_EQ(value_held(node, "a"), "v") << "it waits for no vote that is overdue";
+  agree(node);
+  EXPECT_EQ(node.ports.held("a").siblings.size(), 2U);
+}
+
+TEST(TransactionOfSeveralKeys, ItIsSentAgainWithoutKeysThatWereNeverWritten) {
+  Node node;
+  Operation request = add_to_both();
+  request.value =
+      Value::copied(encode_program({{unwatched_key("a"), unwatched_key("b")}, {add_one_to(0)}}));
+  node.submit(request);
+  answer_with_held(node, node.ports.take<Look>());
+  node.ack_looked(node.ports.take<LookedWrite>().at(0), AckStatus::kBehind);
+  node.pass_ms(30);
+  EXPECT_EQ(node.ports.take<LookedWrite>().at(0).as<LookedWrite>()->entries.size(), 1U);
+}
+
+class Drafted : public ::testing::Test {
+ protected:
+  /// Reads "a" and "k" at that time, and does this to "a".
+  Operation script(const Operation& step, uint64_t at_ms, bool has_lost = false) {
+    draft_.begin(at_ms, /*clock_error_ms=*/0, /*value_bytes_max=*/100);
+    for (const std::string_view name : {"a", "k"}) {
+      Outcome read;
+      read.state = node_.ports.held(name);
+      draft_.add(Node::key(name), read, 0);
+    }
+    draft_.run({0, step});
+    EXPECT_TRUE(draft_.end_command());
+    return draft_.transaction(has_lost);
+  }
+  bool is_applied(const Operation& request) { return node_.outcome(node_.submit(request)).applied; }
+
+  const Operation increment_ = Node::modify(Modification::kIncrement, 1);
+  Node node_{{1}};
+  Draft draft_;
+};
+
+TEST_F(Drafted, NothingIsWrittenWhereAKeyThatWasOnlyReadHasChanged) {
+  const Operation request = script(increment_, node_.now.cluster_ms);
+  node_.submit(increment_);
+  EXPECT_FALSE(is_applied(request));
+  EXPECT_TRUE(is_applied(script(increment_, node_.now.cluster_ms)));
+}
+
+TEST_F(Drafted, NothingIsWrittenWhereALockIsFreeByTheScriptsClockAlone) {
+  State lock = register_state({stamp_ms_from(node_.now, -100), 9}, "other");
+  lock.siblings.front().expire_at_ms = node_.now.cluster_ms - 1;
+  node_.ports.hold("a", lock);
+  Operation take = Node::modify(Modification::kSet, 0, "mine");
+  take.flags = op_flag::kIfAbsent;
+  EXPECT_FALSE(is_applied(script(take, node_.now.cluster_ms)));
+}
+
+TEST_F(Drafted, OneThatKeepsLosingIsWaitedForAMoment) {
+  for (const bool comes_again : {true, false}) {
+    const Operation request = script(increment_, node_.now.cluster_ms, /*has_lost=*/true);
+    node_.submit(increment_);
+    ASSERT_FALSE(is_applied(request));
+    const ClientToken other = node_.submit(increment_);
+    EXPECT_FALSE(node_.replied(other));
+    if (comes_again) {
+      EXPECT_TRUE(is_applied(script(increment_, node_.now.cluster_ms, /*has_lost=*/true)));
+    } else {
+      node_.pass_ms(30);
+    }
+    EXPECT_TRUE(node_.replied(other));
+  }
 }
 
 }  // namespace

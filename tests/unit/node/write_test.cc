@@ -179,6 +179,19 @@ TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
   }
 }
 
+TEST(Write, OneThatWasReplacedNeedsItsQuorumAllTheSame) {
+  Node node;
+  Operation set = Node::set("a");
+  set.quorum.w = 3;
+  const ClientToken first = node.submit(set);
+  const std::vector<Sent> writes = node.ports.take<Replicate>();
+  node.submit(Node::set("b"));
+  node.ack(node.ports.take<Replicate>().at(0));
+  node.ack(writes[0], AckStatus::kStored, node.ports.held("k").floor);
+  node.ack(writes[1], AckStatus::kFailed);
+  EXPECT_EQ(node.outcome(first).code, OutcomeCode::kNoQuorumWrite);
+}
+
 TEST(Write, APutIsNotStampedAgain) {
   Node node;
   const ClientToken token = node.submit(Node::operation(OpKind::kPut, "v"));

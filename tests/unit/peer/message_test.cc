@@ -412,6 +412,28 @@ TEST_F(MessageTest, LooksAndTheirWritesComeBack) {
   EXPECT_EQ(write.entries[0].record, "r");
 }
 
+TEST_F(MessageTest, ProposalsAndVotes) {
+  const Stamp follows = 60;
+  const Basis basis{0, {50, 9}};
+  const std::vector<NodeId> voters = {7, 8, 9};
+  const VoteCount count{1, 2, 4, 3, Decision::kAbort};
+  LookedWrite write{25,       300,           {},         {70, 4}, Durability::kSynced,
+                    written_, {&follows, 1}, {&basis, 1}};
+  messages_ = {Proposal{write, voters, {3, 2}, {6, 1}, count},
+               Votes{25, 3, write.dot, count, true}};
+  write.is_agreed = true;
+  messages_.emplace_back(write);
+  const auto proposal = passed<Proposal>(0);
+  EXPECT_TRUE(std::ranges::equal(proposal.voters, voters));
+  EXPECT_EQ(proposal.of_new.voters, 6U);
+  EXPECT_EQ(proposal.count, count);
+  ASSERT_EQ(proposal.bases.size(), 1U);
+  EXPECT_EQ(proposal.bases.front().dot, basis.dot);
+  EXPECT_EQ(passed<Votes>(1).count, count);
+  EXPECT_TRUE(passed<Votes>(1).wants_answer);
+  EXPECT_TRUE(passed<LookedWrite>(2).is_agreed);
+}
+
 TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
   // A body by hand: id, step, partition, flush stamp, level 2, then the nodes.
   const auto asks = [this](std::string_view nodes) {

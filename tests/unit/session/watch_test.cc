@@ -341,7 +341,7 @@ TEST_F(WatchTest, AnUnknownOutcomeIsTheWholeTransactions) {
 
 TEST_F(WatchTest, WhatIsNotOfOnePartitionIsRefusedWhole) {
   for (const std::string_view queued : {"SET other 1", "MSET k 1 other 2", "RENAME k other",
-                                        "FLUSHALL", "DGET k", "DPUT k \"\" v"}) {
+                                        "FLUSHALL", "DGET k R 1", "DPUT k \"\" v W 1"}) {
     watch("WATCH k");
     const size_t before = asked().size();
     receive(session_, line("MULTI") + line("SET k 1") + line(queued) + line("EXEC"));
@@ -393,7 +393,7 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
 TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
   const std::string one_after_another[] = {
       line("SET {t}a 1"), line("SET {t}a 1") + line("SET other 1"),
-      line("SET {t}a 1") + line("DGET {t}b"),
+      line("SET {t}a 1") + line("DGET {t}b R 1"),
       line("SET {t}a 1") + line("SET {t}b 1") + line("KEYS *"),
       request({"SET", "{t}a", std::string(17'000'000, 'v')}) + line("SET {t}b 1")};
   for (const std::string& queue : one_after_another) {

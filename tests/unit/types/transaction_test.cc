@@ -238,11 +238,15 @@ TEST(Transaction, ProgramsThatCameDamagedDoNothing) {
     const bool decodes = decode_program(std::string_view(one_step).substr(0, size), &read);
     EXPECT_EQ(decodes, size == without_steps) << size;
   }
-  for (const OpKind kind : {OpKind::kPut, OpKind::kSpread, static_cast<OpKind>(0)}) {
+  for (const OpKind kind : {OpKind::kExplain, OpKind::kSpread, static_cast<OpKind>(0)}) {
     program.actions.assign(1, {0, set_step("v")});
     program.actions[0].operation.kind = kind;
     EXPECT_FALSE(decode_program(encode_program(program), &read));
   }
+  program.actions[0].operation.kind = OpKind::kPut;
+  program.actions[0].link = TransactionProgram::Link::kIfSo;
+  EXPECT_FALSE(decode_program(encode_program(program), &read)) << "DPUT depends on no other";
+  program.actions[0].link = TransactionProgram::Link::kNone;
   program.actions[0].operation = modification(Modification::kTransaction);
   EXPECT_FALSE(decode_program(encode_program(program), &read)) << "none within another";
   program.actions.assign(1, {2, set_step("v")});

@@ -1,0 +1,121 @@
+#include "replication/types/draft.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/types/elements.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kDraftBytesMax = size_t{16} << 20;
+constexpr size_t kDraftStepsMax = 10'000;
+
+bool changes_its_key(const Draft::Step& step) {
+  return step.expected == true && step.operation.kind != OpKind::kRead;
+}
+
+}  // namespace
+
+void Draft::begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes_max) {
+  // A lock is free only once its time is over by every node's clock.
+  time_ = MutationTime(now_ms, now_ms - std::min<uint64_t>(now_ms, 2ULL * clock_error_ms));
+  limits_.value_bytes_max = value_bytes_max;
+  keys_.clear();
+  workspaces_.clear();
+  steps_.clear();
+  command_begin_ = bytes_ = 0;
+}
+
+size_t Draft::place_of(std::string_view name) const {
+  const auto found =
+      std::find_if(keys_.begin(), keys_.end(), [&](const Key& one) { return one.name == name; });
+  return static_cast<size_t>(found - keys_.begin());
+}
+
+size_t Draft::first_place() const {
+  const auto last = std::find_if(steps_.rbegin(), steps_.rend(), changes_its_key);
+  return last == steps_.rend() ? 0 : last->key;
+}
+
+void Draft::add(const KeyRef& key, const Outcome& read, uint64_t ttl_ms) {
+  Key& added = keys_.emplace_back();
+  added.name = key.key;
+  added.ref = key;
+  added.ref.key = added.name;
+  added.witness = witness(read.state, time_.now_ms);
+
+  const State& state = read.state;
+  const bool is_plain = state.siblings.size() == 1 && !has_elements(state);
+  const Sibling* old = is_plain ? &state.siblings.front() : winner(state, time_.now_ms);
+  Sibling resolved;
+  if (read.has_value && old != nullptr) {
+    resolved = *old;
+    resolved.value = read.value;
+    old = &resolved;
+  }
+  workspaces_.emplace_back(state, old, time_, ttl_ms);
+}
+
+Outcome Draft::run(Step step) {
+  Step& noted = steps_.emplace_back(std::move(step));
+  noted.operation.key = keys_[noted.key].ref;
+  noted.operation.value.own();
+  Outcome outcome = runner_.run(noted);
+  noted.expected = outcome.code == OutcomeCode::kOk && outcome.applied;
+  outcome.value.own();
+  outcome.state.own();
+  return outcome;
+}
+
+bool Draft::end_command() {
+  const auto begin = steps_.begin() + static_cast<std::ptrdiff_t>(command_begin_);
+  const bool has_changed = std::any_of(begin, steps_.end(), changes_its_key);
+  const auto is_needless = [has_changed](const Step& step) {
+    return !has_changed || (step.link == TransactionProgram::Link::kNone && !changes_its_key(step));
+  };
+  steps_.erase(std::remove_if(begin, steps_.end(), is_needless), steps_.end());
+  for (; command_begin_ < steps_.size(); ++command_begin_) {
+    bytes_ += steps_[command_begin_].operation.value.size();
+  }
+  return has_changed;
+}
+
+bool Draft::is_too_much() const {
+  return keys_.size() > TransactionProgram::kKeysMax || steps_.size() > kDraftStepsMax ||
+         bytes_ > kDraftBytesMax;
+}
+
+Operation Draft::transaction(bool has_lost) const {
+  Operation request;
+  request.kind = OpKind::kModify;
+  request.modification = Modification::kTransaction;
+  request.key = first_key();
+  request.value = Value::copied(program());
+  request.integer = has_lost ? TransactionProgram::kWillTryAgain : 0;
+  return request;
+}
+
+std::string Draft::program() const {
+  const size_t first = first_place();
+  TransactionProgram program;
+  for (const Key& key : keys_) {
+    program.keys.push_back({key.ref, !KINDRED_BUG(script_watches_writes_alone), key.witness});
+  }
+  std::swap(program.keys.front(), program.keys[first]);
+  program.actions = steps_;
+  for (Step& step : program.actions) {
+    step.key = step.key == first ? 0 : step.key == 0 ? first : step.key;
+    if (KINDRED_BUG(script_watches_writes_alone)) {
+      program.keys[step.key].is_watched = true;
+    }
+    if (KINDRED_BUG(script_steps_unchecked)) {
+      step.expected.reset();
+    }
+  }
+  return encode_program(program);
+}
+
+}  // namespace kindred

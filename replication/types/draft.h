@@ -1,0 +1,75 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/types/action_runner.h"
+#include "replication/types/transaction.h"
+#include "replication/types/workspace.h"
+
+namespace kindred {
+
+/// Keys as they were read, on which a script's commands run before anything is written. What they
+/// came to is then one transaction, which an owner carries out if the keys are still the same
+/// (docs/design/scripts.md).
+class Draft {
+ public:
+  using Step = TransactionProgram::Action;
+
+  Draft() = default;
+  Draft(const Draft&) = delete;
+  Draft& operator=(const Draft&) = delete;
+
+  /// Knows no key any more, and nothing was written.
+  void begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes_max);
+  /// What a read with kWantState and kWantResolved found, which holds its own bytes. `ttl_ms`: as
+  /// for a Workspace.
+  void add(const KeyRef& key, const Outcome& read, uint64_t ttl_ms);
+  size_t size() const { return keys_.size(); }
+  /// size() where it is not known.
+  size_t place_of(std::string_view name) const;
+  KeyRef key(size_t place) const { return keys_[place].ref; }
+  /// The one that was written last, which comes first in the program.
+  KeyRef first_key() const { return key(first_place()); }
+
+  /// A step of a command, on the key at `step.key`.
+  Outcome run(Step step);
+  /// Keeps the steps since the last call if they changed something, and tells whether they did.
+  bool end_command();
+  /// Those that were kept, each with what it came to.
+  std::span<const Step> steps() const { return steps_; }
+
+  /// Leaves all but the first `kept` steps out of the program. No step may run afterwards.
+  void cut_off(size_t kept) { steps_.resize(kept); }
+
+  /// Whether it is more than one message should carry.
+  bool is_too_much() const;
+  /// What is to be done, all keys watched. Its key is good until begin(). `has_lost`: an earlier
+  /// try found a key changed.
+  [[nodiscard]] Operation transaction(bool has_lost) const;
+
+ private:
+  struct Key {
+    std::string name;
+    KeyRef ref;
+    uint64_t witness = 0;
+  };
+
+  size_t first_place() const;
+  std::string program() const;
+
+  MutationTime time_{0};
+  std::deque<Key> keys_;
+  std::vector<Workspace> workspaces_;
+  MutationLimits limits_;
+  ActionRunner runner_{workspaces_, limits_};
+  std::vector<Step> steps_;
+  size_t command_begin_ = 0;
+  size_t bytes_ = 0;
+};
+
+}  // namespace kindred
