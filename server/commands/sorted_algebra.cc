@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <limits>
 #include <map>
@@ -8,6 +9,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/command/keyspace_events.h"
 #include "protocol/resp/number.h"
 #include "replication/types/string_read.h"
 #include "server/commands/elements.h"
@@ -119,29 +121,90 @@ class CombineSorted final : public StoreMembers {
  private:
   using Members = std::map<std::string, double>;
   static constexpr size_t kAtOnce = 8;
+  static constexpr size_t kLargeSize = 256;
+  /// Asking by name pays where a key has so many times as many members as are asked for.
+  static constexpr size_t kByNameRatio = 4;
 
   void begin(Call& call) override {
     question_ = encode_question({.what = StringQuestion::What::kContents});
-    read_on(call);
+    // A missing key that is asked twice would make two events.
+    const bool tells_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
+    const bool may_skip = !tells_misses && !is_union(call.spec().id) && options_.count > 1 &&
+                          options_.count <= kAtOnce;
+    may_skip ? measure(call) : read_on(call);
+  }
+
+  Operation ask_sorted(Call& call, size_t place, ElementRequest request, std::string* bytes) {
+    request.type = kTypeSortedSet;
+    return request_operation(operation(call, OpKind::kRead, options_.first + key_at(place)).key,
+                             request, bytes);
+  }
+
+  /// A few friends in a leaderboard of a million: the small key is read first, and the large one is
+  /// only asked for its members. What is no sorted set counts as small, and tells its error later.
+  void measure(Call& call) {
+    std::array<std::string, kAtOnce> bytes;
+    std::vector<Operation> counts;
+    counts.reserve(options_.count);
+    for (size_t i = 0; i < options_.count; ++i) {
+      counts.push_back(ask_sorted(call, i, {.what = What::kCount}, &bytes[i]));
+    }
+    ask_all(call, counts, [this](Call& answered, std::vector<Outcome>& outcomes) {
+      for (const Outcome& told : outcomes) {
+        const bool is_counted = told.code == OutcomeCode::kOk && told.is_answered;
+        sizes_.push_back(is_counted ? static_cast<size_t>(told.integer) : 0);
+      }
+      if (std::ranges::max(sizes_) < kLargeSize) {
+        sizes_.clear();
+      } else if (!is_difference(answered.spec().id)) {
+        leading_ = static_cast<size_t>(std::ranges::min_element(sizes_) - sizes_.begin());
+      }
+      read_on(answered);
+    });
+  }
+
+  /// The number of the key that is read in this place.
+  size_t key_at(size_t place) const {
+    return place == 0 ? leading_ : place - (place <= leading_ ? 1 : 0);
+  }
+  bool is_asked_by_name(size_t place) const {
+    return !sizes_.empty() && place > 0 && sizes_[key_at(place)] > members_.size() * kByNameRatio;
+  }
+
+  Operation read_at(Call& call, size_t place, std::string* bytes) {
+    if (is_asked_by_name(place)) {
+      ElementRequest find{.what = What::kFind};
+      for (const auto& member : members_) {
+        find.arguments.emplace_back(member.first);
+      }
+      return ask_sorted(call, place, std::move(find), bytes);
+    }
+    Operation read = operation(call, OpKind::kRead, options_.first + key_at(place));
+    read.flags = op_flag::kWantAnswer;
+    read.value = Value::borrowed(question_);
+    return read;
   }
 
   void read_on(Call& call) {
+    const size_t at_once = sizes_.empty() ? kAtOnce : 1;
+    std::string bytes;
     std::vector<Operation> reads;
-    for (size_t i = taken_; i < options_.count && reads.size() < kAtOnce; ++i) {
-      Operation& read = reads.emplace_back(operation(call, OpKind::kRead, options_.first + i));
-      read.flags = op_flag::kWantAnswer;
-      read.value = Value::borrowed(question_);
+    for (size_t i = taken_; i < options_.count && reads.size() < at_once; ++i) {
+      reads.push_back(read_at(call, i, &bytes));
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
       for (const Outcome& outcome : outcomes) {
-        if (outcome.has_value && outcome.integer != kTypeSet && outcome.integer != kTypeSortedSet) {
-          answered.error(error_text::kWrongType);
-          return;
+        if (is_asked_by_name(taken_)) {
+          take(answered.spec().id, members_found(outcome));
+        } else if (!outcome.has_value || outcome.integer == kTypeSet ||
+                   outcome.integer == kTypeSortedSet) {
+          take(answered.spec().id, all_members(outcome));
+        } else {
+          return answered.error(error_text::kWrongType);
         }
-        take(answered.spec().id, outcome);
       }
       if (taken_ < options_.count) {
         read_on(answered);
@@ -152,7 +215,7 @@ class CombineSorted final : public StoreMembers {
   }
 
   double weighted(double score) const {
-    const double weight = options_.weights.empty() ? 1 : options_.weights[taken_];
+    const double weight = options_.weights.empty() ? 1 : options_.weights[key_at(taken_)];
     return std::isnan(score * weight) ? 0 : score * weight;
   }
 
@@ -168,13 +231,30 @@ class CombineSorted final : public StoreMembers {
     return std::isnan(a + b) ? 0 : a + b;  // one is infinite, the other its opposite
   }
 
-  void take(CommandId id, const Outcome& outcome) {
+  Members members_found(const Outcome& outcome) const {
+    ItemReader scores(outcome.value.bytes());
+    Members found;
+    if (scores.count() == members_.size()) {
+      for (const auto& member : members_) {
+        if (const auto score = scores.next()) {
+          found.emplace(member.first, weighted(score_of(*score)));
+        }
+      }
+    }
+    return found;
+  }
+
+  Members all_members(const Outcome& outcome) const {
     const std::vector<std::string_view> items = items_of(outcome);
     const bool has_scores = outcome.integer == kTypeSortedSet;
     Members next;
     for (size_t i = 0; i < items.size(); i += has_scores ? 2 : 1) {
       next.emplace(items[i], weighted(has_scores ? score_of(items[i + 1]) : 1));
     }
+    return next;
+  }
+
+  void take(CommandId id, Members next) {
     if (taken_ == 0) {
       members_ = std::move(next);
     } else if (is_difference(id)) {
@@ -228,6 +308,8 @@ class CombineSorted final : public StoreMembers {
 
   CombineOptions options_;
   std::string question_;
+  std::vector<size_t> sizes_;  // by key; empty where all are read whole
+  size_t leading_ = 0;         // the key that is read first
   size_t taken_ = 0;
   Members members_;
 };

@@ -77,6 +77,22 @@ class LargeCollectionsTest(unittest.TestCase):
                        and client.execute_command("DGET", f"hash:{key}", "FIELD", "both")[1] == ["first", "second"],
                        HEALED_WITHIN_S, f"keys {key} have what both sides did")
 
+    def test_a_few_members_are_looked_up_in_a_large_board(self):
+        client = self.client(self.start(3).nodes[0])
+        client.zadd("board", {f"m{number}": number for number in range(2000)})
+        client.zadd("friends", {"m5": 1, "m7": 2, "new": 3})
+        client.sadd("online", "m7", "new")
+        client.set("text", "a")
+        for weights in ({"board": 10, "friends": 1}, {"friends": 1, "board": 10}):
+            self.assertEqual(client.zinter(weights, withscores=True), [("m5", 51), ("m7", 72)])
+        self.assertEqual(client.zinter({"board": 100, "friends": 10, "online": 1}, withscores=True), [("m7", 721)])
+        self.assertEqual(client.zdiff(["friends", "board"]), ["new"])
+        self.assertEqual(len(client.zdiff(["board", "friends"])), 1998)
+        self.assertEqual(client.zinter(["board", "missing"]), [])
+        self.assertEqual(client.zinterstore("both", ["board", "board"]), 2000)
+        with self.assertRaisesRegex(redis.ResponseError, "WRONGTYPE"):
+            client.zinter(["missing", "board", "text"])
+
     def test_a_long_queue_in_transactions(self):
         client = self.client(self.start(3).nodes[0])
         client.rpush("{q}", *range(LENGTH))
