@@ -1,6 +1,7 @@
 #include "replication/coordinator/coordinator.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "replication/causal/bug_bank.h"
 #include "replication/types/element_request.h"
@@ -195,8 +196,21 @@ void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, No
   op.read.rule.needed = op.quorum.modify_read;
   if (quorums_.writers_are_up(op, now) && quorums_.readers_are_up(op, now)) {
     op.stage = CoordinatedOp::Stage::kModifying;
+    if (const uint64_t turn = operation.turn(); turn != 0) [[unlikely]] {
+      return core_.woken_tries.hold(op.key.hash(), turn, op.id);
+    }
     batches_.add(op, now);
   }
+}
+
+bool Coordinator::begin_woken_tries(Now now) {
+  const std::vector<uint64_t> due = core_.woken_tries.take_due(now.mono_us);
+  for (const uint64_t id : due) {
+    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
+      batches_.add(*op, now);
+    }
+  }
+  return !due.empty();
 }
 
 void Coordinator::on_new_partitions() {

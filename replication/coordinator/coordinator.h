@@ -43,6 +43,8 @@ class Coordinator : private RequestRunner {
   void on_new_cluster(Now now);
   /// Keys may be of other partitions than before. Comes before on_new_cluster().
   void on_new_partitions();
+  /// Begins the requests of woken clients whose turn has come. True where there were any.
+  bool begin_woken_tries(Now now);
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && batches_.idle() && cut_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }

@@ -26,6 +26,7 @@
 #include "replication/core/peer_skills.h"
 #include "replication/core/silent_peers.h"
 #include "replication/core/told_stamps.h"
+#include "replication/core/woken_tries.h"
 #include "replication/entropy/budget.h"
 #include "replication/hints/hint_book.h"
 #include "replication/hints/hint_reader.h"
@@ -147,6 +148,7 @@ class ShardCore {
   bool has_to_empty = false;                       // a copy is to be emptied
   KeyChanges key_changes;
   AwaitedKeys awaited;
+  WokenTries woken_tries;
   CopyNews news;
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 
+#include "replication/causal/clock.h"
 #include "replication/ports/ports.h"
 
 namespace kindred {

@@ -97,7 +97,7 @@ inline constexpr uint16_t kWantResolved = 512;
 inline constexpr uint16_t kWantAnswer = 1024;
 // kRead: the outcome's state is wanted without its values (EXISTS, TTL).
 inline constexpr uint16_t kWithoutValues = 2048;
-// kModify of elements, which it takes: where others have waited for the key it finds nothing.
+// kModify that takes elements: where others have waited for the key it finds nothing.
 inline constexpr uint16_t kBehindOthers = 4096;
 // Of a write: Outcome::effects is wanted.
 inline constexpr uint16_t kWantEffects = 32768;
@@ -141,6 +141,15 @@ struct Operation {
   ClientContext context;  // kPut, kRemove; kSpread: single dots, the writes to be counted
 
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
+
+  /// Await::since of the client that has waited for the elements which this takes; 0: none has.
+  /// It is kept in `integer`, negated, where nodes of older versions pass over it.
+  uint64_t turn() const {
+    const bool may_take =
+        modification == Modification::kElements || modification == Modification::kTransaction;
+    return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
+  }
+  void set_turn(uint64_t turn) { integer = static_cast<int64_t>(0 - turn); }
 };
 
 enum class OutcomeCode : uint8_t {

@@ -100,12 +100,14 @@ class Shard {
   /// Never answered: ShardPorts::wake() says, perhaps often, that a try may be worth it. `wait.id`
   /// has the client's worker in its top byte.
   void await(const Await& wait, Now now) { waits_.place(wait, now); }
-  /// Wakes clients, of any node, whose keys have got something. Call it once the steps of a turn
-  /// are done.
-  void wake_clients(Now now) {
+  /// Wakes clients, of any node, whose keys have got something, and begins what woken ones
+  /// ask. Call it once the steps of a turn are done. True where requests began: they may have
+  /// ended, too.
+  bool wake_clients(Now now) {
     if (core_.awaited.any_to_look_at()) {
       waits_.wake(now);
     }
+    return !core_.woken_tries.empty() && coordinator_.begin_woken_tries(now);
   }
   /// Which CopyNews are gathered from now on. Once the records were counted.
   void want_news(bool of_expiry, bool of_late_writes, Now now) {

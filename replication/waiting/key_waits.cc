@@ -106,6 +106,9 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   const uint64_t hash = wait.key.hash;
   Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
   auto queue = queues_.find(name);
+  if (wait.part != AwaitPart::kStill) {
+    core_.woken_tries.cancel(hash, wait.since);
+  }
   if (wait.part == AwaitPart::kEnd) {
     if (queue != queues_.end()) {
       change(queue, [&](WaitQueue& waiters) {
@@ -167,6 +170,7 @@ void KeyWaits::serve(const Name& name, HeldKey& held, Now now) {
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
+    core_.woken_tries.expect(name.hash, waiter.since, now.mono_us);
     answer(waiter);
   }
 }

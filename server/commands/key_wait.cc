@@ -13,9 +13,11 @@ namespace kindred {
 
 namespace {
 
-/// So often a client says that it waits still. Not all at once.
+/// So often a client says that it waits still. Not all at once, but in groups: to wake a
+/// thread costs more than the message.
 constexpr uint64_t kSayAgainMs = 1000;
-constexpr uint64_t kSayAgainSpreadMs = 500;
+constexpr uint64_t kSayAgainSpreadMs = 400;
+constexpr uint64_t kSayTogetherMs = 100;
 
 constexpr std::string_view kUnblockedByClient = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 constexpr std::string_view kUnblockedByStop =
@@ -61,6 +63,14 @@ void KeyWait::found_nothing(Call& call) {
 bool KeyWait::is_client_gone(Call& call) const {
   return hub_ != nullptr &&
          (call.session().is_closed() || (end_ == WaitEnd::kGone && has_waited()));
+}
+
+void KeyWait::put_in_line(Operation* operation) const {
+  if (has_waited()) {
+    operation->set_turn(turn_);
+  } else if (is_behind_others()) {
+    operation->flags |= op_flag::kBehindOthers;
+  }
 }
 
 bool KeyWait::passes_over(const Outcome& outcome) {
@@ -153,7 +163,8 @@ void KeyWait::say_of_all(AwaitPart part) {
 
 void KeyWait::set_time(Call& call) {
   const uint64_t now_ms = call.service().mono_ms();
-  const uint64_t next_ms = now_ms + kSayAgainMs + call.hub().random() % kSayAgainSpreadMs;
+  const uint64_t due_ms = now_ms + kSayAgainMs + call.hub().random() % kSayAgainSpreadMs;
+  const uint64_t next_ms = (due_ms / kSayTogetherMs + 1) * kSayTogetherMs;
   const uint64_t end_ms = ends_ms_ > now_ms ? ends_ms_ : next_ms;
   call.hub().await_time(call.session(), std::min(next_ms, end_ms));
 }

@@ -53,14 +53,13 @@ class KeyWait final : public Waiter {
   /// Before found_nothing(), of one who reads: only what is written after that stamp is news. A
   /// read's outcome has it in its state (State::highest_stamp()).
   void saw(uint32_t key, Stamp stamp) { seen_[key] = stamp; }
-  /// Of an operation that takes. Before it has waited it finds nothing where others wait already:
-  /// what comes is theirs.
-  uint16_t flags_of_try() const {
-    return hub_ != nullptr && !has_waited() ? op_flag::kBehindOthers : uint16_t{0};
-  }
+  /// Gives an operation that takes the client's place among those who wait. Before it has waited
+  /// it finds nothing where others wait already: what comes is theirs.
+  void put_in_line(Operation* operation) const;
   /// What went wrong in a try that came after some waiting, and is no reason to end it: nothing was
   /// taken, and it may go better later.
   bool passes_over(const Outcome& outcome);
+  bool is_behind_others() const { return hub_ != nullptr && terms_.takes && !has_waited(); }
   bool has_waited() const { return turn_ != 0; }
 
  private:

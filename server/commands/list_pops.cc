@@ -106,6 +106,7 @@ class MoveWhenThere final : public MoveElement {
   bool passes_over(const Outcome& outcome) override {
     return outcome.code != OutcomeCode::kOk && wait_.passes_over(outcome);
   }
+  void put_in_line(Operation* operation) const override { wait_.put_in_line(operation); }
 
   KeyWait wait_;
 };

@@ -128,9 +128,13 @@ void MoveElement::run_together(Call& call) {
   together.key = source;
   bytes_[0] = encode_program(program);
   together.value = Value::borrowed(bytes_[0]);
+  put_in_line(&together);
   ask_one(call, together, [this](Call& answered, std::vector<Outcome>& outcomes) {
     if (is_refused(answered, outcomes)) {
       return;
+    }
+    if (outcomes.front().value.bytes().empty()) {
+      return none_found(answered);  // others wait for the list
     }
     TransactionProgram done;
     std::vector<Outcome> told;
@@ -162,6 +166,8 @@ void MoveElement::look(Call& call) {
     const Outcome& source = outcomes.front();
     if (source.code == OutcomeCode::kOk && items_of(source).empty()) {
       none_found(answered);
+    } else if (source.code == OutcomeCode::kOk && outcomes.back().code == OutcomeCode::kWrongType) {
+      static_cast<void>(answered.failed(outcomes.back()));  // waiting on would hold up others
     } else if (!is_refused(answered, outcomes)) {
       lend(answered);
     }
@@ -171,19 +177,21 @@ void MoveElement::look(Call& call) {
 void MoveElement::lend(Call& call) {
   ElementRequest request = request_at(What::kLend, from_);
   request.integer = kLentTimes * call.hub().settings().request_timeout_ms;
-  ask_one(call, request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_[0]),
-          [this](Call& answered, std::vector<Outcome>& outcomes) {
-            if (is_refused(answered, outcomes)) {
-              return;
-            }
-            const std::vector<std::string_view> items = items_of(outcomes.front());
-            if (items.size() != 2) {
-              return none_found(answered);
-            }
-            element_ = items[0];
-            place_ = items[1];
-            push(answered);
-          });
+  Operation lending =
+      request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_[0]);
+  put_in_line(&lending);
+  ask_one(call, lending, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    if (is_refused(answered, outcomes)) {
+      return;
+    }
+    const std::vector<std::string_view> items = items_of(outcomes.front());
+    if (items.size() != 2) {
+      return none_found(answered);
+    }
+    element_ = items[0];
+    place_ = items[1];
+    push(answered);
+  });
 }
 
 void MoveElement::push(Call& call) {

@@ -31,6 +31,8 @@ class MoveElement : public Stages {
   virtual void none_found(Call& call) { call.reply().null(); }
   /// Whether a failure that changed nothing is none_found(), too.
   virtual bool passes_over(const Outcome&) { return false; }
+  /// Of the operation that decides which element is moved; see KeyWait::put_in_line().
+  virtual void put_in_line(Operation*) const {}
 
  private:
   struct Step {

@@ -121,7 +121,9 @@ void PopFirst::tell_stages(Call& call) {
 Operation PopFirst::take(Call& call, uint32_t key) {
   const KeyRef ref = operation(call, OpKind::kModify, options_.first_key + key).key;
   Operation operation = request_operation(ref, request(), &bytes_);
-  operation.flags |= wait_ ? wait_->flags_of_try() : uint16_t{0};
+  if (wait_) {
+    wait_->put_in_line(&operation);
+  }
   return operation;
 }
 
@@ -142,6 +144,9 @@ void PopFirst::try_next(Call& call) {
 void PopFirst::took(Call& call, uint32_t key, Outcome& outcome) {
   const bool has_failed = outcome.code != OutcomeCode::kOk;
   const Items items = has_failed ? Items() : items_of(outcome);
+  if (!has_failed && items.empty() && wait_ && wait_->is_behind_others()) {
+    return wait_->found_nothing(call);  // what they leave of this key goes before the next keys
+  }
   if (has_failed ? wait_ && wait_->passes_over(outcome) : items.empty()) {
     return try_next(call);
   }

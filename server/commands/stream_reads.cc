@@ -153,6 +153,9 @@ class ReadStreams final : public Stages {
     operations.reserve(end - first);
     for (size_t i = first; i < end; ++i) {
       operations.push_back(operation_on(call, keys_[i], what, &bytes[i - first]));
+      if (wait_ && what == What::kReadGroup) {
+        wait_->put_in_line(&operations.back());
+      }
     }
     ask_all(
         call, operations, [this, first, end, what](Call& answered, std::vector<Outcome>& outcomes) {

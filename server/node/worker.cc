@@ -503,7 +503,7 @@ void Worker::end_turn() {
     }
     hub_.resume();
     if (driver_) {
-      driver_->shard().wake_clients(now_);
+      again = driver_->shard().wake_clients(now_) || again;
       driver_->flush();
     }
     again = clients_.pump() || again;

@@ -75,6 +75,58 @@ class WaitingTest(unittest.TestCase):
         # A client that is silent for 100 ms when its turn comes is passed over.
         self.assertTrue(any(taken_in_order(f"jobs:{attempt}") for attempt in range(3)))
 
+    def test_what_comes_at_once_goes_out_in_the_order_of_arrival(self):
+        def taken_in_order(key):
+            commands = [("BLPOP", key, 0), ("BLMOVE", key, "elsewhere", "LEFT", "LEFT", 0),
+                        ("BLPOP", "nothing", key, 0), ("BLMOVE", key, f"{{{key}}}:mine", "LEFT", "LEFT", 0)]
+            waiters = []
+            for number in range(12):
+                waiters.append(self.waiter(number % 3, *commands[number % 4]))
+                self.wait_blocked(number + 1)
+            jobs = list("abcdefghijkl")
+            self.client(1).rpush(key, *jobs)
+            taken = [self.answer_of(waiter)[-1] for waiter in waiters]
+            self.assertEqual(sorted(taken), jobs)
+            return taken == jobs
+
+        # A client whose node takes 25 ms to ask is overtaken.
+        self.assertGreaterEqual(sum(taken_in_order(f"jobs:{attempt}") for attempt in range(6)), 3)
+
+    def test_consumers_of_a_group_are_served_in_the_order_of_their_arrival(self):
+        def taken_in_order(key):
+            self.client(0).xgroup_create(key, "group", mkstream=True)
+            waiters = []
+            for number in range(6):
+                waiters.append(self.waiter(number % 3, *f"XREADGROUP GROUP group c{number} BLOCK 0 STREAMS {key} >".split()))
+                self.wait_blocked(number + 1)
+            ids = []
+            for number in range(6):
+                ids.append(self.client(1).xadd(key, {"a": "b"}))
+                self.wait_blocked(5 - number)
+            return [self.answer_of(waiter)[0][1][0][0] for waiter in waiters] == ids
+
+        self.assertGreaterEqual(sum(taken_in_order(f"feed:{attempt}") for attempt in range(6)), 3)
+
+    def test_what_others_leave_of_the_first_key_goes_before_the_second(self):
+        client = self.client(0)
+        client.rpush("later", "z")
+        for number in range(20):
+            self.waiter(number % 3, "BLPOP", f"urgent:{number}", 0)
+            self.wait_blocked(1)
+            client.rpush(f"urgent:{number}", "a", "b")
+            self.assertEqual(client.blpop([f"urgent:{number}", "later"])[0], f"urgent:{number}")
+            self.wait_blocked(0)
+
+    def test_a_move_that_cannot_be_made_holds_up_nobody(self):
+        self.client(0).set("text", "a")
+        mover = self.waiter(0, "BLMOVE", "jobs", "text", "LEFT", "LEFT", 0)
+        self.wait_blocked(1)
+        behind = self.waiter(1, "BLPOP", "jobs", 0)
+        self.wait_blocked(2)
+        self.client(2).rpush("jobs", "job")
+        self.assertIn("WRONGTYPE", str(self.answer_of(mover)))
+        self.assertEqual(self.answer_of(behind), ("jobs", "job"))
+
     def test_timeouts_are_exact_and_cost_nothing_else(self):
         times = []
         for _ in range(5):

@@ -35,17 +35,14 @@ NO_BUSY = "a slow script is only in the way of its own keys' partition"
 NO_MAXMEMORY = "there is no maxmemory to set"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
-WOKEN_AT_ONCE = "clients that get something at once ask at once: who gets which of it is open"
 HUNDREDS = "~ trims whole hundreds"
 BUFFERS = "buffers of connections are kept and told in another way"
 EXPLAINED = {
     "unit/bitops": {"SETBIT/BITFIELD only increase dirty": NO_DATASET_COUNTER},
     "unit/keyspace": {"Regression for pattern matching very long nested loops":
                           "Redis gives up on the pattern, here it finds what it should"},
-    "unit/type/zset": {"BZMPOP with multiple blocked clients": WOKEN_AT_ONCE},
     "unit/type/hash": {"Hash ziplist of various": "fails on Redis too: it sets how hashes are laid out"},
-    "unit/type/list": {"BLMPOP with multiple blocked clients": WOKEN_AT_ONCE,
-                       "Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
+    "unit/type/list": {"Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
     "unit/hyperloglog": {"PFADD / PFCOUNT cache invalidation": "PFCOUNT only reads, and keeps no count in the payload"},

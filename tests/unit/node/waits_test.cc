@@ -147,5 +147,65 @@ TEST_F(WaitsTest, WhoComesLaterTakesNothingThatOthersWaitFor) {
   EXPECT_FALSE(node_.ports.replied(node_.submit(pop))) << "it looks at other copies now";
 }
 
+/// Two clients were woken, and the request of the one that came later is here.
+class WokenAtOnce : public WaitsTest {
+ protected:
+  void SetUp() override {
+    node_.ports.hold("k", members(2));
+    node_.shard().receive(2, wait(kFirst), node_.now);
+    node_.shard().await(wait(kSecond), node_.now);
+    ASSERT_EQ(woken().size(), 2U);
+    pop(kSecond);
+    ASSERT_FALSE(has_begun());
+  }
+
+  void pop(uint64_t turn) {
+    Operation operation = Node::operation(OpKind::kModify, "");
+    operation.modification = Modification::kElements;
+    operation.set_turn(turn);
+    node_.submit(operation);
+  }
+  bool has_begun() {
+    node_.shard().wake_clients(node_.now);
+    return !node_.ports.take<Look>().empty();
+  }
+
+  static constexpr MessageId kFirst = 1;
+  static constexpr MessageId kSecond = 2;
+};
+
+TEST_F(WokenAtOnce, TheLaterOneWaitsForTheRequestOfTheFirst) {
+  pop(kFirst);
+  EXPECT_TRUE(has_begun());
+}
+
+TEST_F(WokenAtOnce, NotForOneThatWaitsNoMore) {
+  node_.shard().receive(2, wait(kFirst, AwaitPart::kEnd), node_.now);
+  EXPECT_TRUE(has_begun());
+}
+
+TEST_F(WokenAtOnce, NorForLong) {
+  EXPECT_TRUE(node_.shard().needs_tick());
+  node_.now.mono_us += WokenTries::kPatienceUs;
+  EXPECT_TRUE(has_begun());
+}
+
+TEST(WokenTries, RunByTurnAndEachKeyByItself) {
+  using Requests = std::vector<uint64_t>;
+  WokenTries tries;
+  for (const uint64_t turn : {1, 2, 2, 3}) {
+    tries.expect(7, turn, 0);
+  }
+  tries.hold(7, 3, 30);
+  tries.hold(7, 2, 20);
+  tries.hold(8, 5, 50);
+  EXPECT_EQ(tries.take_due(0), Requests{50});
+  tries.hold(7, 1, 10);
+  EXPECT_EQ(tries.take_due(0), Requests{10});
+  tries.hold(7, 2, 21);
+  EXPECT_EQ(tries.take_due(0), (Requests{20, 21, 30}));
+  EXPECT_TRUE(tries.empty());
+}
+
 }  // namespace
 }  // namespace kindred
