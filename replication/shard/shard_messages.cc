@@ -58,7 +58,10 @@ void Shard::receive_one(NodeId from, const PassOn& message, Now now) {
                           message.epoch < mine ? PassOnStatus::kStale : PassOnStatus::kBehind);
   }
   if (!core_.knows_time) {
-    return refuse_pass_on(from, message, PassOnStatus::kRefused);
+    // Where no fallback may stand in, the sender is to ask again: all owners may have just started.
+    return refuse_pass_on(
+        from, message,
+        core_.config.quorum.is_sloppy ? PassOnStatus::kRefused : PassOnStatus::kBehind);
   }
   Origin origin;
   origin.passer = from;

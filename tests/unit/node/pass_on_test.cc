@@ -317,7 +317,9 @@ TEST(Overload, IsRefusedPromptly) {
 
 // It would reckon lifetimes by its own clock.
 TEST(PassOn, IsRefusedByWhoDoesNotKnowTheTime) {
-  Node node;
+  ShardConfig sloppy = Node::default_config();
+  sloppy.quorum.is_sloppy = true;
+  Node node({1, 2, 3}, sloppy);
   node.shard().set_knows_time(false);
   Operation operation = Node::set("v");
   node.shard().receive(2, PassOn{99, kEpoch, &operation}, node.now);
@@ -328,6 +330,15 @@ TEST(PassOn, IsRefusedByWhoDoesNotKnowTheTime) {
   node.shard().set_knows_time(true);
   node.shard().receive(2, PassOn{100, kEpoch, &operation}, node.now);
   EXPECT_EQ(node.ports.stores.size(), 1U);
+}
+
+TEST(PassOn, IsToComeAgainWhereNoFallbackMayStandInForWhoDoesNotKnowTheTime) {
+  Node node;
+  node.shard().set_knows_time(false);
+  Operation operation = Node::set("v");
+  node.shard().receive(2, PassOn{99, kEpoch, &operation}, node.now);
+  EXPECT_EQ(node.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kBehind);
+  EXPECT_TRUE(node.ports.stores.empty());
 }
 
 }  // namespace
