@@ -56,7 +56,8 @@ inline constexpr uint8_t kAll = 3;
 namespace fetch_flag {
 inline constexpr uint8_t kWholeState = 1;
 inline constexpr uint8_t kFromHints = 2;
-inline constexpr uint8_t kAll = 3;
+inline constexpr uint8_t kTellsEnd = 4;
+inline constexpr uint8_t kAll = kWholeState | kFromHints | kTellsEnd;
 }  // namespace fetch_flag
 
 /// Bits of the flag byte of an outcome, and of a replica's report in it.

@@ -126,6 +126,7 @@
   X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")     \
   X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")   \
   X(woken_clients_race, "of clients that are woken at once the quickest is served first")         \
+  X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")        \
   X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                    \
   X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")           \
   X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")

@@ -75,7 +75,9 @@ struct ReadState {
   /// Of a large collection, what this node's copy answered when the read began: it stands if the
   /// others hold the same.
   std::unique_ptr<Outcome> answer;
-  bool wants_whole = false;  // they did not: their states are merged
+  bool wants_whole = false;   // they did not: their states are merged
+  uint64_t passed_on_ms = 0;  // by the clock of the node that passed it on; 0: none did
+  uint64_t ended_ms = 0;      // Fetch::ended_ms
 
   void forget_answers() {
     answer.reset();
@@ -208,6 +210,7 @@ struct CoordinatedOp {
     batch = nullptr;
     forget_answers();
     read.wants_whole = false;
+    read.passed_on_ms = read.ended_ms = 0;
     write.dot = Dot{};
     write.highest = Dot{};
     write.has_version = false;

@@ -122,6 +122,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
+    op.read.passed_on_ms = operation.expire_at_ms;
     if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }

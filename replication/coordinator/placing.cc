@@ -225,6 +225,9 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   ++core_.metrics.passed_on_requests;
   op.stage = CoordinatedOp::Stage::kElsewhere;
   op.keep(operation);
+  if (op.kind == OpKind::kRead) {
+    op.operation.expire_at_ms = now.cluster_ms;
+  }
   op.tried.push_back(to);
   op.passed_on_us = now.mono_us;
   if (now.mono_us + SilentPeers::kPatienceUs < op.deadline_us) {

@@ -101,6 +101,9 @@ bool Reads::begin_on_large(Op& op, Now now) {
   read.clean = core_.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
+  for (const Sibling* end : large->ends()) {
+    note_end(op, end->expire_at_ms, now);
+  }
   if (read.rule.needed <= 1 && read.rule.primary <= 1) {
     complete(op, now);
   } else {
@@ -137,6 +140,7 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   read.clean = op.home == 0 ? core_.rounds(op.key.partition()).clean : read.merged.round;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, read.merged.never_written()));
+  note_ends(op, now);
   if (op.home == 0 && read.rule.needed <= 1 && read.rule.primary <= 1 &&
       op.kind != OpKind::kExplain) {
     return complete(op, now);
@@ -147,6 +151,14 @@ void Reads::take_own(Op& op, const State& state, Now now) {
            read.merged);
   }
   ask_others(op, now);
+}
+
+void Reads::note_ends(Op& op, Now now) {
+  for (const Sibling& sibling : op.read.merged.siblings) {
+    if (sibling.expire_at_ms != 0) {
+      note_end(op, sibling.expire_at_ms, now);
+    }
+  }
 }
 
 void Reads::ask_others(Op& op, Now now) {
@@ -186,6 +198,9 @@ void Reads::ask(Op& op, Asked& asked) {
   fetch.key = op.key.ref();
   fetch.whole_state = asked.whole_state;
   fetch.from_hints = asked.is_fallback;
+  if (op.read.ended_ms != 0 && core_.skills_of(asked.node).proposals) [[unlikely]] {
+    fetch.ended_ms = op.read.ended_ms;
+  }
   core_.ports.send(asked.node, fetch);
 }
 
@@ -317,7 +332,9 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     read.acks.add(ack_of(*op, *asked));
   } else if (refused_by_epoch && read.phase == Phase::kAsking && op->kind != OpKind::kExplain) {
     asked->status = Asked::Status::kRefused;
-    ask_next(*op);
+    if (read.ended_ms == 0 || now.mono_us > read.asked_us + ToldStamps::kPatienceUs) {
+      ask_next(*op);  // else it awaits a write that the next one knows nothing of
+    }
     parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
   } else if (reply.status != FetchStatus::kOk) {
     asked->status = Asked::Status::kFailed;
@@ -462,6 +479,7 @@ void Reads::complete(Op& op, Now now) {
     answer.strict = is_strictly_met(read.acks, read.rule);
     return parts_.requests.end(op, std::move(answer), now);
   }
+  note_ends(op, now);
   Outcome outcome;
   outcome.strict = is_strictly_met(read.acks, read.rule);
   const bool waits = waits_for(read, Asked::Status::kWaiting);
@@ -556,37 +574,6 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   }
   plan.record = core_.ports.encode(op.key.ref(), read.merged);
   return plan;
-}
-
-void Reads::report(Op& op, NodeId node, bool whole, const State& state) {
-  ReplicaReport report;
-  report.node = node;
-  report.up = true;
-  report.answered = true;
-  report.whole = whole;
-  report.state = state;
-  report.state.own();
-  op.read.reports.push_back(std::move(report));
-}
-
-void Reads::finish_explain(Op& op, Now now) {
-  Outcome outcome;
-  std::vector<ReplicaReport>& reports = op.read.reports;
-  for (const NodeId node : core_.holders(op.key.partition())) {
-    const auto found =
-        std::find_if(reports.begin(), reports.end(),
-                     [node](const ReplicaReport& report) { return report.node == node; });
-    if (found != reports.end()) {
-      outcome.replicas.push_back(std::move(*found));
-    } else {
-      ReplicaReport absent;
-      absent.node = node;
-      absent.up = core_.is_up(node);
-      outcome.replicas.push_back(std::move(absent));
-    }
-  }
-  outcome.state = std::move(op.read.merged);
-  parts_.requests.end(op, std::move(outcome), now);
 }
 
 }  // namespace kindred

@@ -48,6 +48,8 @@ class Reads {
   bool is_as_answered(const Op& op);
   bool is_written_since(const Op& op, const FetchReply& reply);
   void ask_others(Op& op, Now now);
+  void note_ends(Op& op, Now now);
+  void note_end(Op& op, uint64_t at_ms, Now now);
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);
   bool ask_fallback(Op& op);

@@ -12,7 +12,7 @@ struct PeerSkills {
   /// Takes requests on HyperLogLogs, and searches for places.
   bool hyperloglogs = true;
   bool changes = true;    // takes changes of large collections (LookedWrite::follows)
-  bool proposals = true;  // takes Proposal and Votes, and transactions on versions
+  bool proposals = true;  // takes Proposal, Votes, Fetch::ended_ms, transactions on versions
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&

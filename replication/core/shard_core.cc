@@ -407,6 +407,20 @@ void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now) {
                    });
 }
 
+NodeId ShardCore::tell_end(const KeyRef& key, uint64_t ended_ms, Now now) {
+  const Dot end{stamp_at_ms(ended_ms), 0};
+  const ToldStamps::Told* before = told_stamps.find(key.hash);
+  if (before != nullptr && before->is_awaited && before->dot < end &&
+      now.mono_us < before->at_us + ToldStamps::kPatienceUs) {
+    return before->by;
+  }
+  if (!KINDRED_BUG(reader_tells_no_end)) {
+    tell(key, end, 0, now);
+    told_stamps.settle(key.hash, end);
+  }
+  return 0;
+}
+
 bool ShardCore::awaits_decision(uint16_t partition) const {
   return guarded.any_of([&](const GuardedKeys::Guard& guard) {
     return partition_of_slot(guard.slot, partitions_.slot_partitions()) ==

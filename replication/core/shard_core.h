@@ -337,6 +337,9 @@ class ShardCore {
     return own == nullptr ? mark : std::max(own->dot, mark);
   }
   void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now);
+  /// A reader is about to say that the key expired at `ended_ms`: later looks have to be above
+  /// that. Returns 0; or, and then nothing is told, the node whose write from before is on its way.
+  [[nodiscard]] NodeId tell_end(const KeyRef& key, uint64_t ended_ms, Now now);
   /// Whether the copy may yet get a write that others would miss, who took over what it holds now.
   bool awaits_decision(uint16_t partition) const;
   /// From now on the copy reckons with dots that others may have been told, and it may not.

@@ -77,6 +77,7 @@ struct Fetch {
   KeyRef key;
   bool whole_state = false;
   bool from_hints = false;  // of the receiver's hints, as a fallback; not of its copy
+  uint64_t ended_ms = 0;  // the reader found the key expired at this time, just now; 0: it did not
 };
 
 enum class FetchStatus : uint8_t {
@@ -86,7 +87,7 @@ enum class FetchStatus : uint8_t {
   kFailed,
   kOverloaded,
   kStale,   // the sender goes by an earlier epoch than this node
-  kBehind,  // by a later one
+  kBehind,  // by a later one; or, with ended_ms, a write is on its way: ask again
   kNoHint,  // from_hints: it holds none, so it knows nothing of the key
 };
 

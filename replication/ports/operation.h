@@ -135,7 +135,7 @@ struct Operation {
   uint16_t flags = 0;
   KeyRef key;
   Value value;
-  uint64_t expire_at_ms = 0;  // cluster clock, absolute; 0: none
+  uint64_t expire_at_ms = 0;  // cluster clock, absolute; 0: none. kRead: when it was passed on
   int64_t integer = 0;        // increment, offset, or number of copies to wait for (kSpread)
   QuorumSpec quorum;
   ClientContext context;  // kPut, kRemove; kSpread: single dots, the writes to be counted

@@ -5,7 +5,7 @@
 
 namespace kindred {
 
-void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
+void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
   if (core_.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }
@@ -15,6 +15,9 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
   if (const auto agreed = agreement(from, message.key.partition, message.epoch);
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
+  }
+  if (message.ended_ms != 0 && core_.tell_end(message.key, message.ended_ms, now) != 0) {
+    return fail_fetch(from, message.id, FetchStatus::kBehind);
   }
   if (const Collection* large = message.whole_state ? nullptr : core_.large_keys.find(message.key);
       large != nullptr) [[unlikely]] {
