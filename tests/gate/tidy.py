@@ -1,9 +1,12 @@
 """clang-tidy over the product's sources, skipping what was clean with the same bytes before.
 
-Each source is looked at by itself, whereas builds join them: so this also shows that each includes what
-it uses. What makes a source's result: its own bytes, those of the project's headers that it includes, over
-others too, its compile command, .clang-tidy, and clang-tidy's version. Their hash names an empty file in the
-cache, which lives outside the checkout so that a fresh clone gains from it.
+Nearly all of its time goes into the standard library's headers, so it looks at sources joined as builds join
+them: eight take as long as one. Each source is parsed by itself too, which shows that it includes what it
+uses.
+
+What makes a result: the source's own bytes, those of the project's headers that it includes, over others
+too, the command, .clang-tidy, and clang-tidy's version. Their hash names an empty file in the cache, which
+lives outside the checkout so that a fresh clone gains from it.
 """
 
 import concurrent.futures
@@ -12,11 +15,13 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 
 from runner import ROOT
 
 TIDY = "clang-tidy-14"
+PARSER = "clang++-14"
 BUILD = ROOT / "build" / "tidy"  # configured, never built
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([^"]+)"', re.MULTILINE)
 EXCLUDED = ("tests", "bench", "examples")
@@ -27,22 +32,26 @@ def cache_dir():
     return pathlib.Path(home) / "kindred-tidy"
 
 
-def sources():
-    """The compile commands to check: [(path below the root, command line)]."""
-    entries = json.loads((BUILD / "compile_commands.json").read_text())
-    chosen = {}
-    for entry in entries:
-        path = pathlib.Path(entry["file"])
-        if path.is_relative_to(ROOT) and path.relative_to(ROOT).parts[0] not in EXCLUDED:
-            chosen[str(path.relative_to(ROOT))] = entry["command"]
-    return sorted(chosen.items())
-
-
 def configure():
     subprocess.run(["cmake", "-G", "Ninja", "-S", str(ROOT), "-B", str(BUILD), "-DCMAKE_BUILD_TYPE=Release",
-                    "-DKINDRED_BENCH=OFF", "-DKINDRED_INLINE_MORE=OFF", "-Wno-dev", "--log-level=WARNING"],
-                   check=True,
-                   stdout=subprocess.DEVNULL)
+                    "-DCMAKE_UNITY_BUILD=ON", "-DKINDRED_BENCH=OFF", "-DKINDRED_INLINE_MORE=OFF", "-Wno-dev",
+                    "--log-level=WARNING"], check=True, stdout=subprocess.DEVNULL)
+
+
+def checks():
+    """Yields (source, the compiler's options, the command that checks it); paths are below the root."""
+    for entry in json.loads((BUILD / "compile_commands.json").read_text()):
+        path = pathlib.Path(entry["file"])
+        is_joined = path.is_relative_to(BUILD)
+        if path.relative_to(BUILD if is_joined else ROOT).parts[0] in EXCLUDED:
+            continue
+        words = shlex.split(entry["command"])
+        options = words[1:words.index("-o")]
+        source = str(path.relative_to(ROOT))
+        yield source, options, [TIDY, "-p", str(BUILD), "--quiet", source]
+        for part in INCLUDE.findall(path.read_text()) if is_joined else []:
+            part = str(pathlib.Path(part).relative_to(ROOT))
+            yield part, options, [PARSER, *options, "-fsyntax-only", "-w", part]
 
 
 class Files:
@@ -56,6 +65,7 @@ class Files:
         if path not in self._known:
             full = ROOT / path
             data = full.read_bytes() if full.is_file() else b""
+            data = data.replace(os.fsencode(ROOT) + b"/", b"")  # joined sources name their parts in full
             self._known[path] = (hashlib.sha256(data).hexdigest(), INCLUDE.findall(data.decode(errors="replace")))
         return self._known[path]
 
@@ -71,48 +81,48 @@ class Files:
 
 
 def fingerprints():
-    """[(source path, fingerprint)] of everything to check."""
+    """[(command, fingerprint)] of everything to check."""
     files = Files()
     version = subprocess.run([TIDY, "--version"], check=True, text=True,
                              stdout=subprocess.PIPE).stdout
     settings = (ROOT / ".clang-tidy").read_text()
     result = []
-    for path, command in sources():
+    for path, options, command in checks():
         digest = hashlib.sha256()
         # The checkout's own place must not matter.
-        digest.update((version + settings + command.replace(str(ROOT), "")).encode())
+        digest.update((version + settings + " ".join(options + command).replace(str(ROOT), "")).encode())
         for name, content in sorted(files.with_headers(path).items()):
             digest.update((name + content).encode())
-        result.append((path, digest.hexdigest()))
+        result.append((command, digest.hexdigest()))
     return result
 
 
-def check(path):
-    """Runs clang-tidy on one source: (path, exit code, findings)."""
-    done = subprocess.run([TIDY, "-p", str(BUILD), "--quiet", path], cwd=ROOT, text=True,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+def check(command):
+    """(exit code, findings)."""
+    done = subprocess.run(command, cwd=ROOT, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           stderr=subprocess.PIPE)
     findings = done.stdout
     if done.returncode != 0 and "error:" not in findings:
         findings += done.stderr
-    return path, done.returncode, findings
+    return done.returncode, findings
 
 
 def run(log):
-    """Checks all sources; returns (number clean, number with findings)."""
+    """Checks all sources; returns (number of checks that were clean, number with findings)."""
     cache = cache_dir()
     cache.mkdir(parents=True, exist_ok=True)
     configure()
     everything = fingerprints()
-    marks = {path: cache / fingerprint for path, fingerprint in everything}
-    stale = [path for path, _ in everything if not marks[path].exists()]
-    log.write(f"{len(everything) - len(stale)} of {len(everything)} sources were clean before")
+    stale = [(command, cache / fingerprint) for command, fingerprint in everything
+             if not (cache / fingerprint).exists()]
+    log.write(f"{len(everything) - len(stale)} of {len(everything)} checks were clean before")
     clean, dirty = len(everything) - len(stale), 0
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for path, code, findings in pool.map(check, stale):
-            log.write(f"[{clean + dirty + 1}/{len(everything)}] {path}")
+        results = pool.map(check, [command for command, _ in stale])
+        for (command, mark), (code, findings) in zip(stale, results):
+            log.write(f"[{clean + dirty + 1}/{len(everything)}] {command[0]} {command[-1]}")
             if code == 0:
-                marks[path].touch()
+                mark.touch()
                 clean += 1
             else:
                 log.write(findings)
