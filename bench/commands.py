@@ -2,10 +2,16 @@
 connections. Each figure is the median of the ratios within one repetition."""
 
 import argparse
+import contextlib
+import socket
 import statistics
+import threading
+import time
 
 import servers
+from differential.replies import command
 from harness.cluster import redis_cli
+from measure import loadgen
 from redis_benchmark import redis_benchmark
 
 SCRIPT = "return redis.call('INCR', KEYS[1])"
@@ -13,6 +19,42 @@ SCRIPT = "return redis.call('INCR', KEYS[1])"
 RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP SPOP ZPOPMIN".split()),
           ("LRANGE_100", "redis's", 0.5), ("script, 1 key", "INCR, 1 key", 1 / 1.5),
           ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5)]
+SCRIPTS_A_SECOND = 1000
+P99_GROWTH_MAX = 1.5
+
+
+@contextlib.contextmanager
+def scripts_running(port):
+    """One connection sends them on time, whether the earlier ones are answered or not."""
+    is_over = threading.Event()
+
+    def send(connection):
+        began, sent = time.monotonic(), 0
+        while not is_over.wait(max(0, began + sent / SCRIPTS_A_SECOND - time.monotonic())):
+            connection.sendall(command([b"EVAL", SCRIPT.encode(), b"1", b"paced:%d" % (sent % 1000)]))
+            sent += 1
+        connection.shutdown(socket.SHUT_WR)
+
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
+        sender = threading.Thread(target=send, args=[connection])
+        sender.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            sender.join()
+        if errors := [line for line in connection.makefile("rb") if not line.startswith(b":")]:
+            raise RuntimeError(f"{len(errors)} scripts failed, the first with {errors[0]}")
+
+
+def p99_growth(port, name):
+    """By how much a thousand scripts a second raise the p99 of other clients at the same node."""
+    def p99_us():
+        return loadgen([port], "--command", name, "--keys", 100_000, "--connections", 50, "--seconds", 3)["p99_us"]
+
+    quiet = p99_us()
+    with scripts_running(port):
+        return p99_us() / quiet
 
 
 def measure(port, redis_port, load):
@@ -23,7 +65,7 @@ def measure(port, redis_port, load):
     for keys, name in ((1, "1 key"), (100_000, "100000 keys")):
         rates[f"INCR, {name}"] = redis_benchmark(port, *load, "-r", keys, "INCR", "a:__rand_int__")["INCR"]
         rates[f"script, {name}"] = redis_benchmark(port, *load, "-r", keys, "EVAL", SCRIPT, 1, "b:__rand_int__")["EVAL"]
-    return rates
+    return rates | {f"p99 of {name}": p99_growth(port, name) for name in ("set", "get")}
 
 
 def main():
@@ -45,6 +87,10 @@ def main():
         ratio = statistics.median(run[name] / run[beside] for run in runs)
         print(f"{name:20}{statistics.median(run[name] for run in runs):8,.0f} a second, {ratio:5.2f} x {beside}"
               + ("" if ratio >= goal else f"   below {goal:.2f}"))
+    for name in ("p99 of set", "p99 of get"):
+        growth = statistics.median(run[name] for run in runs)
+        print(f"{name:20}{growth:5.2f} x beside {SCRIPTS_A_SECOND:,} scripts a second"
+              + ("" if growth <= P99_GROWTH_MAX else f"   above {P99_GROWTH_MAX}"))
 
 
 if __name__ == "__main__":

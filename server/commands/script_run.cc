@@ -77,6 +77,9 @@ ScriptRun::~ScriptRun() {
   hub_.scripts().note_ended(this);
   is_busy_ = false;  // one that has not left by now goes with its worker
   claim_.reset();
+  if (std::exchange(is_among_workers_, false)) {
+    static_cast<void>(hub_.script_turns().leave(line_, {&hub_, line_token_}));
+  }
   leave();
 }
 
@@ -101,9 +104,23 @@ void ScriptRun::leave() {
   if (const auto ticket = std::exchange(claim_, std::nullopt)) {
     hub_.service().announce({.kind = Question::Kind::kRelease, .number = *ticket});
   }
+  let_other_workers_go();
   if (std::exchange(is_in_line_, false)) {
     hub_.script_claims().stop_waiting(line_token_);
     hub_.scripts().leave_line(line_, line_token_);
+  }
+}
+
+void ScriptRun::let_other_workers_go() {
+  if (!std::exchange(is_among_workers_, false)) {
+    return;
+  }
+  if (const auto next = hub_.script_turns().leave(line_, {&hub_, line_token_})) {
+    hub_.service().run_at_hubs([next = *next](SessionHub& hub) {
+      if (&hub == next.hub) {
+        hub.answer_next_turn(next.token);
+      }
+    });
   }
 }
 
@@ -151,6 +168,13 @@ void ScriptRun::start(Call& call) {
 }
 
 void ScriptRun::begin_in_turn(Call& call) {
+  // One that reads a single copy is expected to write, and is at its first try.
+  if (is_in_line_ && !reads_quorum_ && !std::exchange(is_among_workers_, true) &&
+      !hub_.script_turns().enter(line_, {&hub_, line_token_})) {
+    wait_ = Wait::kWorkers;
+    call.note_waits();
+    return;
+  }
   const ScriptClaims::Ticket ticket = claim_.value_or(ScriptClaims::last_ticket(slot_));
   if (is_in_line_ && !reads_only_ &&
       hub_.script_claims().waits(ticket, line_token_, call.service().mono_ms())) {
@@ -518,9 +542,12 @@ void ScriptRun::number_done(Call& call, uint64_t number) {
     if (!call.failed(shared_failure_)) {
       reply(call);
     }
+  } else if (wait_ == Wait::kWorkers) {
+    begin_in_turn(call);
   } else if (wait_ == Wait::kClaim) {
     begin(call);
   } else if (wait_ == Wait::kTurn) {
+    let_other_workers_go();  // they would wait for as long as it computes
     if (is_in_line_) {
       hub_.scripts().end_long_waits(line_);
       shares_ = false;  // its time is stale by now, and the line is another

@@ -59,6 +59,7 @@ class ScriptRun final : public Task, private RunningScript {
   enum class Wait : uint8_t {
     kLine,     // for the scripts before it that begin with the same key
     kShared,   // one of these has done it with its own: for its turn to reply
+    kWorkers,  // for scripts of other workers that write its first key
     kClaim,    // of another script
     kTurn,     // as it has run for a while
     kKeys,     // for keys to be read
@@ -75,6 +76,7 @@ class ScriptRun final : public Task, private RunningScript {
   void kill() override;
 
   void begin_in_turn(Call& call);
+  void let_other_workers_go();
   void claim_slot();
   void begin(Call& call);
   void read_keys(Call& call);
@@ -144,8 +146,9 @@ class ScriptRun final : public Task, private RunningScript {
   bool is_busy_ = false;  // see WorkerScripts::Busy
   Wait wait_ = Wait::kLine;
   bool is_in_line_ = false;
-  uint8_t database_ = 0;  // of the keys that it names
-  SlotIndex slot_ = 0;    // of the first of them
+  bool is_among_workers_ = false;  // in ScriptTurns
+  uint8_t database_ = 0;           // of the keys that it names
+  SlotIndex slot_ = 0;             // of the first of them
   std::optional<ScriptClaims::Ticket> claim_;
   uint64_t line_ = 0;
   ClientToken line_token_ = 0;

@@ -187,6 +187,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void note_asked() { ++asked_; }
   /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
   void answer_next_turn(ClientToken token) { turns_.push_back(token); }
+  ScriptTurns& script_turns() { return counters_.script_turns; }
   ScriptClaims& script_claims() { return script_claims_; }
   /// Some twenty times a second while script_claims() are not idle.
   void wake_yielding_scripts();

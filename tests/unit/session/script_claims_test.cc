@@ -4,6 +4,8 @@
 
 #include <vector>
 
+#include "server/session/script_turns.h"
+
 namespace kindred {
 
 namespace {
@@ -35,6 +37,19 @@ TEST(ScriptClaimsTest, NobodyWaitsLongForOneThatIsRenewedOrNeverReleased) {
   EXPECT_EQ(claims.take_ready(ScriptClaims::kHoldMs), std::vector<ClientToken>{1});
   EXPECT_TRUE(claims.take_ready(100 + ScriptClaims::kHoldMs).empty());
   EXPECT_TRUE(claims.is_idle());
+}
+
+TEST(ScriptTurnsTest, WorkersGoInTheOrderInWhichTheyCame) {
+  ScriptTurns turns;
+  const ScriptTurns::Script first{nullptr, 1}, second{nullptr, 2}, third{nullptr, 3};
+  EXPECT_TRUE(turns.enter(7, first));
+  EXPECT_FALSE(turns.enter(7, second));
+  EXPECT_FALSE(turns.enter(7, third));
+  EXPECT_TRUE(turns.enter(8, second));
+  EXPECT_EQ(turns.leave(7, second), std::nullopt);
+  EXPECT_EQ(turns.leave(7, first), third);
+  EXPECT_EQ(turns.leave(7, third), std::nullopt);
+  EXPECT_TRUE(turns.enter(7, first));
 }
 
 }  // namespace
