@@ -254,7 +254,7 @@ bool MessageReader::read_pass_on(ByteReader& body) {
 bool MessageReader::read_pass_on_reply(ByteReader& body) {
   auto& message = message_.emplace<PassOnReply>();
   message.id = body.u64();
-  message.status = read_enum(body, PassOnStatus::kDone, PassOnStatus::kBehind);
+  message.status = read_enum(body, PassOnStatus::kDone, PassOnStatus::kQueued);
   if (!body.ok()) {
     return false;
   }

@@ -17,7 +17,7 @@ constexpr uint8_t kLongLength = 0xff;
 constexpr size_t kPositionBytes = 1 + 2 + 8;
 
 bool has_target(NodeId hint_for) {
-  return hint_for != 0 && hint_for != kRoundMarks;
+  return hint_for != 0 && hint_for != kRoundMarks && hint_for != kProposals;
 }
 
 size_t position_bytes(NodeId hint_for) {
@@ -40,6 +40,8 @@ char* store_position(char* to, NodeId hint_for, uint16_t slot, uint64_t hash) {
     *to++ = static_cast<char>(StoredKind::kRecord);
   } else if (hint_for == kRoundMarks) {
     *to++ = static_cast<char>(StoredKind::kRoundMark);
+  } else if (hint_for == kProposals) {
+    *to++ = static_cast<char>(StoredKind::kProposal);
   } else {
     *to++ = static_cast<char>(StoredKind::kHint);
     to = store_be64(to, hint_for);
@@ -79,15 +81,24 @@ StoredKeyRange range_of(NodeId hint_for, uint32_t partition, const KeyPartitions
   store_bytes(to, key.key);
 }
 
-bool decode_round_mark(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
+StoredKeyRange range_of(StoredKind kind) {
+  const auto first = static_cast<char>(kind);
+  return {std::string(1, first), std::string(1, first + 1)};
+}
+
+/// Of a round mark or a proposal.
+bool decode_internal_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
+  const bool is_mark = stored.front() == static_cast<char>(StoredKind::kRoundMark);
   ByteReader reader(stored.substr(1));
   const uint16_t slot = __builtin_bswap16(reader.u16());
-  const uint64_t hash = reader.u64();
+  const uint64_t number = __builtin_bswap64(reader.u64());
   const uint8_t length = reader.u8();
-  if (!reader.complete() || slot >= kSlotCount || hash != 0 || length != 0) {
+  if (!reader.complete() || slot >= kSlotCount || (is_mark && number != 0) || length != 0) {
     return false;
   }
-  *key = KeyRef::round_mark(partition_of_slot(slot, partitions.slot_partitions()), partitions);
+  const PartitionIndex partition = partition_of_slot(slot, partitions.slot_partitions());
+  *key = is_mark ? KeyRef::round_mark(partition, partitions)
+                 : KeyRef::proposal(partition, partitions, number);
   return key->slot == slot;
 }
 
@@ -121,8 +132,9 @@ void encode_stored_key(const KeyRef& key, std::string* out) {
 bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
   ByteReader reader(stored);
   const uint8_t kind = reader.u8();
-  if (kind == static_cast<uint8_t>(StoredKind::kRoundMark)) {
-    return decode_round_mark(stored, partitions, key);
+  if (kind == static_cast<uint8_t>(StoredKind::kRoundMark) ||
+      kind == static_cast<uint8_t>(StoredKind::kProposal)) {
+    return decode_internal_key(stored, partitions, key);
   }
   const bool is_hint = kind == static_cast<uint8_t>(StoredKind::kHint);
   const NodeId hint_for = is_hint ? __builtin_bswap64(reader.u64()) : 0;
@@ -156,13 +168,15 @@ StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitio
 }
 
 StoredKeyRange all_round_marks_range() {
-  constexpr auto kKind = static_cast<char>(StoredKind::kRoundMark);
-  return {std::string(1, kKind), std::string(1, kKind + 1)};
+  return range_of(StoredKind::kRoundMark);
+}
+
+StoredKeyRange all_proposals_range() {
+  return range_of(StoredKind::kProposal);
 }
 
 StoredKeyRange all_hints_range() {
-  constexpr auto kKind = static_cast<char>(StoredKind::kHint);
-  return {std::string(1, kKind), std::string(1, kKind + 1)};
+  return range_of(StoredKind::kHint);
 }
 
 StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions) {

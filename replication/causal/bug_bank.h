@@ -119,6 +119,15 @@
   X(voter_changes_its_mind, "who voted against a proposal votes for it later")                    \
   X(voter_forgets_its_vote, "a node votes on what was proposed before its start")                 \
   X(guard_gives_up_alone, "a copy that hears of nobody drops a proposal")                         \
+  X(guard_not_stored, "a guard counts before its disk holds the proposal")                        \
+  X(guard_not_restored, "a start forgets the proposals that the node guarded")                    \
+  X(no_not_stored, "a guard's no counts before its disk holds it")                                \
+  X(restored_guard_votes_no, "a guard that may have said aye before its start says no")           \
+  X(guard_gives_up_early, "a proposal is dropped while an owner that may hold it is away")        \
+  X(stored_proposal_denied, "a copy that holds a write and forgot the vote does not say so")      \
+  X(queue_looks_like_silence, "an owner does not say that a request waits for its keys")          \
+  X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")             \
+  X(unsure_read_not_written, "a transaction acts on a value that too few copies hold")            \
   X(filled_before_the_decision, "a new copy is filled from one that awaits a decision")           \
   X(write_covers_own_proposal, "a plain write covers the dot of its node's open proposal")        \
   X(script_watches_writes_alone, "a key that a script only read may change before it writes")     \

@@ -181,7 +181,7 @@ struct CoordinatedOp {
   // Placing
   boost::container::small_vector<NodeId, 3> tried;  // nodes that refused
   bool was_refused_by_epoch = false;                // one of them only because of its epoch
-  uint64_t passed_on_us = 0;                        // when it was last
+  uint64_t passed_on_us = 0;                        // when it was last, or patience began anew
 
   // ModifyBatches
   bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in

@@ -28,6 +28,7 @@ struct ModifyBatch {
     Digest digest = 0;                 // of what this node holds
     State seen;                        // what other copies hold beyond that, merged; owned
     bool has_seen = false;             // there is something in `seen`
+    bool has_changed = false;          // at this node, while the others were asked
     std::vector<CausalContext> known;  // to each of those copies
   };
   /// An owner that was sent a look.
@@ -49,6 +50,7 @@ struct ModifyBatch {
   Dot dot;             // told, and written with
   Stamp gap = 0;       // stamps below it that are the write's, too
   uint32_t looks = 0;  // begun so far
+  uint64_t started_us = 0;
   uint64_t deadline_us = 0;
   uint64_t asked_us = 0;  // when owners were last sent something
 

@@ -1,6 +1,10 @@
 #include "replication/coordinator/modify_batches.h"
 
 #include <algorithm>
+#include <boost/container/flat_set.hpp>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
 
 namespace kindred {
 
@@ -100,6 +104,34 @@ void ModifyBatches::end_reservations(Now now) {
   });
 }
 
+/// Who passed a request on takes this node for silent if it waits long, and sends the next ones to
+/// another owner: then two nodes outrun each other just when the keys are busiest. So it is told
+/// that its request is in line, unless a batch is stuck: then another owner may do better.
+void ModifyBatches::tell_queued(Now now) {
+  constexpr uint64_t kEveryUs = SilentPeers::kPatienceUs / 4;
+  constexpr uint64_t kStuckUs = 3 * SilentPeers::kPatienceUs;
+  if (queues_.empty() || now.mono_us < told_queued_us_ + kEveryUs ||
+      KINDRED_BUG(queue_looks_like_silence)) {
+    return;
+  }
+  told_queued_us_ = now.mono_us;
+  if (table_.any_of([now](const Batch& batch) {
+        return !batch.requests.empty() && batch.started_us + kStuckUs < now.mono_us;
+      })) {
+    return;
+  }
+  boost::container::flat_set<std::pair<NodeId, size_t>> told;  // once to each shard that waits
+  for (const uint64_t id : parts_.requests.ids()) {
+    const CoordinatedOp& request = *parts_.requests.find(id);
+    const Origin& origin = request.origin;
+    if (!request.modified.empty() && origin.passed_on() &&
+        request.started_us + kEveryUs <= now.mono_us && core_.skills_of(origin.passer).proposals &&
+        told.emplace(origin.passer, TableId::shard_of(origin.passed_id)).second) {
+      core_.ports.send(origin.passer, PassOnReply{origin.passed_id, PassOnStatus::kQueued});
+    }
+  }
+}
+
 void ModifyBatches::drop(CoordinatedOp& request, Now now) {
   if (request.batch != nullptr) {
     Batch& batch = *request.batch;
@@ -180,6 +212,7 @@ void ModifyBatches::start(CoordinatedOp& first, Now now) {
   batch.is_transaction = first.operation.modification == Modification::kTransaction;
   batch.quorum = first.quorum;
   batch.epoch = first.epoch;
+  batch.started_us = now.mono_us;
   batch.deadline_us = 0;
   if (batch.is_transaction) {
     TransactionProgram program;

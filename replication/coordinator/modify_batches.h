@@ -81,6 +81,7 @@ class ModifyBatches {
   [[nodiscard]] bool find_keys(CoordinatedOp& request) const;
   void reserve_keys(const CoordinatedOp& request, Now now);
   void end_reservations(Now now);
+  void tell_queued(Now now);
   void start_ready(Now now);
   bool is_next(const CoordinatedOp& request);
   void start(CoordinatedOp& first, Now now);
@@ -191,6 +192,7 @@ class ModifyBatches {
   std::map<uint64_t, uint64_t> reserved_until_us_;  // the same; see reserve_keys()
   std::deque<uint64_t> ready_;                      // requests whose turn may have come
   std::unordered_map<uint64_t, Storing> storing_;   // by the batch's id when it was written
+  uint64_t told_queued_us_ = 0;
   bool is_starting_ = false;
   size_t written_bytes_ = 0;  // since the last tick; see kWrittenInTurnMax
 };

@@ -170,6 +170,7 @@ void ModifyBatches::tick(Now now) {
   written_bytes_ = 0;
   end_reservations(now);
   start_ready(now);
+  tell_queued(now);
 }
 
 void ModifyBatches::on_due(uint64_t id, Now now) {

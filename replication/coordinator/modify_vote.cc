@@ -69,8 +69,7 @@ void ModifyBatches::write_agreed(Batch& batch, LookedWrite message, KeyLoads::Ke
   message.is_agreed = batch.is_agreed = true;
   std::vector<Replica::Incoming> incoming(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
-    if (parts_.replica.read(keys[i], message.entries[i].record, &incoming[i], now) !=
-        AckStatus::kStored) {
+    if (parts_.replica.read_entry(message, i, keys[i], &incoming[i], now) != AckStatus::kStored) {
       return fail_unknown(batch, now);  // a flush came in between
     }
   }

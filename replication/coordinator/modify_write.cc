@@ -35,6 +35,14 @@ bool know_other_writers(std::span<const CausalContext> copies, const CausalConte
   });
 }
 
+/// Whether what a batch read of a key may be on fewer than W copies. Then a later look could miss
+/// it, though other keys were written on the strength of it.
+bool may_vanish(const ModifyBatch& batch, size_t key, const State& read) {
+  const bool is_on_quorum = !batch.keys[key].has_seen && !batch.keys[key].has_changed &&
+                            batch.seen.size() >= batch.quorum.write.needed;
+  return !is_on_quorum && !read.never_written() && !KINDRED_BUG(unsure_read_not_written);
+}
+
 }  // namespace
 
 /// Everything is seen: the requests are computed on it, unless a higher dot turned up here.
@@ -64,6 +72,8 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   }
   boost::container::small_vector<Before, 1> before(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
+    batch.keys[i].has_changed =
+        keys.size() > 1 && !batch.asked.empty() && held[i].digest() != batch.keys[i].digest;
     if (held[i].large != nullptr) [[unlikely]] {
       HeldKey whole = held[i];
       Batch::Key& key = batch.keys[i];
@@ -140,6 +150,14 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
   for (size_t i = 0; i < keys.size(); ++i) {
     Mutation& mutation = computed.writes[i];
     if (mutation.effect == Mutation::Effect::kNothing) {
+      if (before[i].large == nullptr && may_vanish(batch, i, states[i])) {
+        writes.push_back({.key = keys[i],
+                          .record = std::string(core_.ports.encode(keys[i], states[i])),
+                          .before = before[i].mark,
+                          .after = live_mark(states[i]),
+                          .change = {}});
+        bytes += writes.back().record.size() + keys[i].key.size();
+      }
       continue;
     }
     const Stamp needed = stamps_of(mutation.elements);

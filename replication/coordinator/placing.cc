@@ -229,10 +229,7 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
     op.operation.expire_at_ms = now.cluster_ms;
   }
   op.tried.push_back(to);
-  op.passed_on_us = now.mono_us;
-  if (now.mono_us + SilentPeers::kPatienceUs < op.deadline_us) {
-    requests_.wake_at(op, now.mono_us + SilentPeers::kPatienceUs);
-  }
+  be_patient(op, now);
   PassOn message;
   message.id = op.id;
   message.epoch = core_.epoch(op.key.partition());
@@ -246,9 +243,21 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   }
 }
 
+void Placing::be_patient(CoordinatedOp& op, Now now) {
+  op.passed_on_us = now.mono_us;
+  if (now.mono_us + SilentPeers::kPatienceUs < op.deadline_us) {
+    requests_.wake_at(op, now.mono_us + SilentPeers::kPatienceUs);
+  }
+}
+
 void Placing::lose_patience(CoordinatedOp& op, Now now) {
   if (now.mono_us < op.passed_on_us + SilentPeers::kPatienceUs) {
     return;  // the node asked before it had refused
+  }
+  if (const auto queued = queued_us_.find(op.tried.back());
+      op.kind == OpKind::kModify && queued != queued_us_.end() &&
+      now.mono_us < queued->second + SilentPeers::kPatienceUs) {
+    return be_patient(op, now);
   }
   core_.silent.add(op.tried.back(), now);
   if (op.operation.modification == Modification::kElements) {
@@ -306,6 +315,9 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       [[fallthrough]];
     case PassOnStatus::kRefused:
       return place(*op, op->operation, now);
+    case PassOnStatus::kQueued:
+      queued_us_[from] = now.mono_us;
+      return;
     case PassOnStatus::kDone:
     case PassOnStatus::kOverloaded:
       break;

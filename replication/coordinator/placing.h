@@ -32,6 +32,7 @@ class Placing {
   /// The same where what this node holds can't be read.
   void leave(CoordinatedOp& op, Now now);
   /// Places a request that is kept again a little later.
+  void be_patient(CoordinatedOp& op, Now now);
   void delay(CoordinatedOp& op, Now now);
 
   void on_reply(NodeId from, const PassOnReply& reply, Now now);
@@ -65,7 +66,8 @@ class Placing {
   ShardCore& core_;
   Requests& requests_;
   RequestRunner& runner_;
-  std::unordered_map<uint64_t, Busy> busy_;  // by key hash
+  std::unordered_map<uint64_t, Busy> busy_;         // by key hash
+  std::unordered_map<NodeId, uint64_t> queued_us_;  // when each last said PassOnStatus::kQueued
 };
 
 }  // namespace kindred

@@ -11,8 +11,9 @@ struct PeerSkills {
   bool waits = true;        // takes Await and Wake
   /// Takes requests on HyperLogLogs, and searches for places.
   bool hyperloglogs = true;
-  bool changes = true;    // takes changes of large collections (LookedWrite::follows)
-  bool proposals = true;  // takes Proposal, Votes, Fetch::ended_ms, transactions on versions
+  bool changes = true;  // takes changes of large collections (LookedWrite::follows)
+  /// Takes Proposal, Votes, Fetch::ended_ms, PassOnStatus::kQueued, transactions on versions.
+  bool proposals = true;
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&

@@ -50,7 +50,7 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
 
 KeyRef ShardCore::placed(const KeyRef& key) const {
   KeyRef place = key;
-  if (key.hint_for != kRoundMarks) {
+  if (!key.is_internal()) {
     place.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
   }
   return place;

@@ -134,6 +134,14 @@ std::vector<int64_t> Liveness::clock_differences_ms() const {
   return differences;
 }
 
+void Liveness::note_clock_step(int64_t step_ms) {
+  for (std::optional<int64_t>& difference_ms : clock_differences_ms_) {
+    if (difference_ms) {
+      *difference_ms -= step_ms;
+    }
+  }
+}
+
 bool Liveness::has_heard_clocks() const {
   for (std::size_t i = 0; i < views_.size(); ++i) {
     if (!clock_differences_ms_[i] && swim_->find(views_[i].id)->link != LinkState::kDown) {

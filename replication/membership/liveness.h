@@ -54,6 +54,8 @@ class Liveness {
 
   /// Wall clock of each member that is up and has answered since it turned up, less ours.
   std::vector<int64_t> clock_differences_ms() const;
+  /// This machine's wall clock was set by so much.
+  void note_clock_step(int64_t step_ms);
   /// Whether each other member has told its clock or can't be reached, so that waiting brings no
   /// more.
   bool has_heard_clocks() const;

@@ -124,7 +124,8 @@ class Membership {
   /// The other members, in the order of the document. Good until the next step.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return document_ ? liveness_.up_count() : 0; }
-  uint64_t cluster_ms(uint64_t unix_ms) const { return clock_.cluster_ms(unix_ms); }
+  uint64_t cluster_ms(LocalTime now) const { return clock_.setting().cluster_ms(now); }
+  const ClockSetting& clock_setting() const { return clock_.setting(); }
   int64_t clock_offset_ms() const { return clock_.offset_ms(); }
   /// Whether cluster_ms() is the cluster's time, so that this node may serve clients: a lifetime
   /// that it reckoned before could be off by its own clock's error. It is once a majority's clocks
@@ -267,7 +268,9 @@ class Membership {
   void compare_version(const Address& from, const DocumentVersion& theirs, LocalTime now);
   void member_round(LocalTime now);
   void check_seeds(LocalTime now);
+  void follow_wall_clock(LocalTime now);
   void end_clock_round(LocalTime now);
+  void note_offset(LocalTime now);
   void await_time(LocalTime now);
   /// Sends what a step of the liveness wants sent, and takes note of who turned up or down;
   /// `why_down`: else the liveness says why.

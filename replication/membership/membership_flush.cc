@@ -100,7 +100,7 @@ void Membership::answer_collected(const PendingStamp& pending, Stamp highest, Lo
     return;
   }
   highest = std::max(highest, document_->flush_stamp);
-  const uint64_t now_ms = cluster_ms(now.unix_ms);
+  const uint64_t now_ms = cluster_ms(now);
   if (is_ours) {
     take_stamp_answer(pending.flush_id, record_.node_id, highest, now_ms, now);
   } else {

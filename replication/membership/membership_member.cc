@@ -152,6 +152,7 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   }
   note_directory(gossip.sender.node, gossip.sender.directory, now);
   SwimEffects effects;
+  follow_wall_clock(now);
   liveness_.receive(gossip, now, &effects);
   follow(effects, now);
   await_time(now);
@@ -377,9 +378,21 @@ void Membership::check_seeds(LocalTime now) {
 }
 
 void Membership::end_clock_round(LocalTime now) {
-  if (!clock_.end_round(liveness_.clock_differences_ms(), document_->members.size())) {
-    return;
+  follow_wall_clock(now);
+  if (clock_.end_round(liveness_.clock_differences_ms(), document_->members.size())) {
+    note_offset(now);
   }
+  follow_wall_clock(now);  // it may be set for the first time
+}
+
+void Membership::follow_wall_clock(LocalTime now) {
+  if (const int64_t step_ms = clock_.follow(now, document_->members.size()); step_ms != 0) {
+    liveness_.note_clock_step(step_ms);
+    note_offset(now);
+  }
+}
+
+void Membership::note_offset(LocalTime now) {
   const int64_t offset_ms = clock_.offset_ms();
   const bool is_large = std::abs(offset_ms) > kOffsetLargeMs;
   if (is_large != is_offset_large_) {
@@ -388,8 +401,9 @@ void Membership::end_clock_round(LocalTime now) {
                    " ms off the median of the cluster's clocks");
     is_offset_large_ = is_large;
   }
-  if (std::abs(offset_ms - stored_offset_ms_) >= kOffsetStoreMs &&
-      (offset_stored_us_ == 0 || offset_stored_us_ + kOffsetStoreUs <= now.mono_us)) {
+  const int64_t unstored_ms = std::abs(offset_ms - stored_offset_ms_);
+  const bool is_due = offset_stored_us_ == 0 || offset_stored_us_ + kOffsetStoreUs <= now.mono_us;
+  if (unstored_ms > ClusterClock::kJumpMs || (unstored_ms >= kOffsetStoreMs && is_due)) {
     stored_offset_ms_ = offset_ms;
     offset_stored_us_ = now.mono_us;
     persist({});

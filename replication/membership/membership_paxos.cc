@@ -79,9 +79,9 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
   const ClusterDocument& document = *accept.document;
   // Clocks were compared before a flush stamp is proposed, this node's included: one that is far
   // ahead was made up.
-  const bool is_stamp_sound = document.flush_stamp == document_->flush_stamp ||
-                              stamp_unix_ms(document.flush_stamp) <=
-                                  cluster_ms(now.unix_ms) + 2 * Flushes::kClocksApartMsMax;
+  const bool is_stamp_sound =
+      document.flush_stamp == document_->flush_stamp ||
+      stamp_unix_ms(document.flush_stamp) <= cluster_ms(now) + 2 * Flushes::kClocksApartMsMax;
   if (!may_follow(*document_, document) || !is_stamp_sound) {
     ++metrics_.rejected_messages;
     return;

@@ -223,6 +223,7 @@ enum class PassOnStatus : uint8_t {
   kOverloaded,  // nothing was done
   kStale,       // nothing was done: the sender goes by an earlier epoch than this node
   kBehind,      // nothing was done: by a later one
+  kQueued,      // no answer yet: it waits for its keys. Only for peers with PeerSkills::proposals
 };
 
 struct PassOnReply {

@@ -14,6 +14,8 @@ namespace kindred {
 /// The reserved KeyRef::hint_for of a partition's round mark: where its reaping stands at this
 /// node.
 inline constexpr NodeId kRoundMarks = ~NodeId{0};
+/// The same of a proposal that this node guards (docs/design/transactions.md).
+inline constexpr NodeId kProposals = kRoundMarks - 1;
 
 /// A key with what is derived from it (protocol/record makes these). Views somebody's bytes.
 struct KeyRef {
@@ -38,6 +40,16 @@ struct KeyRef {
     key.hint_for = kRoundMarks;
     return key;
   }
+  /// The same for one of the partition's proposals. Those that are open at once differ by `number`.
+  static KeyRef proposal(PartitionIndex partition, const KeyPartitions& partitions,
+                         uint64_t number) {
+    KeyRef key = round_mark(partition, partitions);
+    key.hash = number;
+    key.hint_for = kProposals;
+    return key;
+  }
+  /// Whether it names one of these two, and no key of a client.
+  bool is_internal() const { return hint_for >= kProposals; }
 };
 
 enum class OpKind : uint8_t {

@@ -57,4 +57,23 @@ class KeptWrite {
   std::vector<Basis> bases_;
 };
 
+/// The same of a proposal.
+class KeptProposal {
+ public:
+  KeptProposal(NodeId sender, const Proposal& message)
+      : voters_(message.voters.begin(), message.voters.end()), message_(message) {
+    write_.keep(sender, message);
+    static_cast<LookedWrite&>(message_) = write_.message();
+    message_.voters = voters_;
+  }
+
+  const Proposal& message() const { return message_; }
+  size_t size_bytes() const { return write_.size_bytes(); }
+
+ private:
+  KeptWrite write_;
+  std::vector<NodeId> voters_;
+  Proposal message_;
+};
+
 }  // namespace kindred

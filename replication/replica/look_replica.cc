@@ -178,6 +178,9 @@ void LookReplica::on_proposal(NodeId from, const Proposal& message, Now now) {
   if (!core_.has_cluster()) {
     return;
   }
+  if (proposals_.may_have_forgotten(message)) {
+    return recall(from, message, now);
+  }
   const bool is_outrun =
       std::any_of(message.entries.begin(), message.entries.end(),
                   [&](const RangeEntry& entry) { return core_.told(entry.key) > message.dot; });
@@ -186,6 +189,31 @@ void LookReplica::on_proposal(NodeId from, const Proposal& message, Now now) {
       replica_.held_status(message.entries.front().key.partition) == AckStatus::kStored &&
       (!is_outrun || KINDRED_BUG(outrun_copy_guards));
   proposals_.on_proposal(from, message, may_guard, now);
+}
+
+/// A copy that holds all of a write has stored it, so it was agreed.
+void LookReplica::recall(NodeId from, const Proposal& message, Now now) {
+  auto kept = std::make_shared<KeptProposal>(from, message);
+  loads_.load(keys_of(message.entries), now,
+              [this, from, kept](LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held,
+                                 Now later) {
+                if (status != LoadStatus::kLoaded) {
+                  return;  // it asks again
+                }
+                Proposal asked = kept->message();
+                bool holds_all = !KINDRED_BUG(stored_proposal_denied);
+                for (size_t i = 0; i < keys.size() && holds_all; ++i) {
+                  State written;
+                  held[i].take_whole();
+                  holds_all = core_.ports.decode(keys[i], asked.entries[i].record, &written);
+                  core_.filter(keys[i], written);
+                  holds_all = holds_all && includes(held[i].state, written);
+                }
+                if (holds_all && asked.count.decision == Decision::kOpen) {
+                  asked.count.decision = Decision::kCommit;
+                }
+                proposals_.on_proposal(from, asked, /*may_guard=*/false, later);
+              });
 }
 
 /// Without its coordinator. Where it fails, Proposals asks again.
@@ -262,7 +290,7 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
                                 !KINDRED_BUG(outrun_write_stored);
     ack.status = is_higher_told && !is_change && !message.is_agreed
                      ? AckStatus::kOutrun
-                     : replica_.read(keys[i], message.entries[i].record, &incoming[i], now);
+                     : replica_.read_entry(message, i, keys[i], &incoming[i], now);
     if (ack.status != AckStatus::kStored) {
       ack.highest = is_higher_told ? told : replica_.flush_dot();
       if (message.is_agreed && message.dot.stamp <= core_.dead().up_to(keys[i])) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "replication/causal/bug_bank.h"
 
@@ -13,8 +14,10 @@ constexpr size_t kEndedMax = 16'384;
 constexpr size_t kOpenBytesMax = size_t{256} << 20;
 /// Pauses between reminders double so often, from SilentPeers::kPatienceUs on.
 constexpr uint32_t kDoublingsMax = 3;
-/// Some three seconds, in which voters that remember a proposal have their say.
-constexpr uint32_t kFruitlessMax = 10;
+/// A proposal is given up after so many roll calls: some two seconds where all voters answer, a
+/// minute where a quorum does. Who is away may have stored it.
+constexpr uint32_t kRollCallsOfAll = 7;
+constexpr uint32_t kRollCallsOfQuorum = 150;
 
 /// 0 where the node is none of them.
 VoterSet voter_of(std::span<const NodeId> voters, NodeId node) {
@@ -24,6 +27,13 @@ VoterSet voter_of(std::span<const NodeId> voters, NodeId node) {
 
 Votes votes_on(const LookedWrite& write, const VoteCount& count) {
   return {write.id, write.entries.front().key.partition, write.dot, count};
+}
+
+/// Whether one of `voters` has said more in `after`.
+bool has_spoken(VoterSet voters, const VoteCount& before, const VoteCount& after) {
+  return (((before.guards ^ after.guards) | (before.declined ^ after.declined) |
+           (before.ayes ^ after.ayes) | (before.noes ^ after.noes)) &
+          voters) != 0;
 }
 
 }  // namespace
@@ -39,12 +49,119 @@ bool Proposals::has_guarded(const Dot& dot) const {
                               : ended != ended_.end() && ended->second.was_guarded;
 }
 
-/// One is, too, whose look this copy has answered and whose write it still awaits.
-bool Proposals::is_surely_new(const Proposal& message) const {
+/// Not one whose look this copy has answered and whose write it still awaits.
+bool Proposals::may_have_forgotten(const Proposal& message) const {
+  if (message.dot.stamp > forgotten_ || open_.contains(message.dot) ||
+      ended_.contains(message.dot) || KINDRED_BUG(voter_forgets_its_vote)) {
+    return false;
+  }
   const ToldStamps::Told* told = core_.told_stamps.find(message.entries.front().key.hash);
-  return message.dot.stamp > forgotten_ ||
-         (told != nullptr && told->dot == message.dot && told->is_awaited);
+  return told == nullptr || told->dot != message.dot || !told->is_awaited;
 }
+
+// --- guards ---
+
+Proposals::Open& Proposals::open(Write write, Now now) {
+  const Proposal& message = write->message();
+  open_bytes_ += write->size_bytes();
+  Open& proposal = open_[message.dot];
+  proposal.electorate = {message.of_old, message.of_new};
+  proposal.self = voter_of(message.voters, core_.self);
+  proposal.may_store = message.rounds.clean >= core_.admitted(message.entries.front().key);
+  proposal.due_us = now.mono_us + SilentPeers::kPatienceUs;
+  proposal.write = std::move(write);
+  return proposal;
+}
+
+void Proposals::guard(Open& proposal, const KeyRef& record) {
+  proposal.record = record;
+  const Proposal& message = proposal.message();
+  for (const RangeEntry& entry : message.entries) {
+    if (!KINDRED_BUG(guard_answers_looks)) {
+      core_.guarded.add(entry.key.hash, {message.dot, entry.key.slot, message.epoch});
+    }
+  }
+}
+
+/// Looks wait from now on; others hear of that once a start would know it, too.
+void Proposals::begin_to_guard(Open& proposal) {
+  const uint16_t partition = proposal.message().entries.front().key.partition;
+  guard(proposal, record_keys_.take(partition, core_.partitions()));
+  proposal.unstored.guards = proposal.self;
+  store_record(proposal);
+}
+
+/// Where the engine refuses, the next reminder tries again.
+void Proposals::store_record(Open& proposal) {
+  if (!core_.takes_writes()) {
+    return;
+  }
+  Proposal stored = proposal.message();
+  stored.count = proposal.count;
+  join(stored.count, proposal.unstored);
+  const StoreToken token = counted_id(core_.config.shard_index, IdKind::kProposal, ++stores_);
+  const KeyRef& key = *proposal.record;
+  const StoreStatus status = core_.ports.store(key, core_.ports.encode(key, record_of(stored)),
+                                               core_.config.durability, token);
+  if (status == StoreStatus::kPending && !KINDRED_BUG(guard_not_stored)) {
+    proposal.storing = token;
+    storing_[token] = stored.dot;
+  } else if (status != StoreStatus::kFailed) {
+    join(proposal.count, std::exchange(proposal.unstored, {}));
+  }
+}
+
+void Proposals::on_stored(StoreToken token, bool ok, Now now) {
+  const auto storing = storing_.extract(token);
+  const auto known = storing.empty() ? open_.end() : open_.find(storing.mapped());
+  if (known == open_.end()) {
+    return;
+  }
+  Open& proposal = known->second;
+  proposal.storing = 0;
+  if (ok) {
+    const VoteCount before = proposal.count;
+    join(proposal.count, std::exchange(proposal.unstored, {}));
+    go_on(proposal, before, /*asker=*/0, now);
+  }
+}
+
+/// Nobody waits for it: a start that finds the record asks the others, and hears the decision.
+void Proposals::erase_record(const KeyRef& record) {
+  record_keys_.give_back(record);
+  const Durability durability = std::min(core_.config.durability, Durability::kLogged);
+  if (core_.takes_writes() &&
+      core_.ports.store(record, {}, durability, 0) == StoreStatus::kFailed) {
+    ++core_.metrics.storage_failures;
+  }
+}
+
+/// A copy that has lost something may have dropped the proposal since it stored it. It answers no
+/// look before it was filled from the others.
+void Proposals::restore(const KeyRef& key, const State& record, Now now) {
+  const Write stored = read_proposal(record);
+  if (stored == nullptr || open_.contains(stored->message().dot) ||
+      KINDRED_BUG(guard_not_restored)) {
+    return erase_record(key);
+  }
+  Proposal message = stored->message();
+  std::vector<RangeEntry> entries(message.entries.begin(), message.entries.end());
+  for (RangeEntry& entry : entries) {
+    entry.key = core_.placed(entry.key);
+  }
+  message.entries = entries;
+  if (core_.copies.at(entries.front().key.partition).state == CopyState::kFilling) {
+    return erase_record(key);
+  }
+  Open& proposal = open(std::make_shared<KeptProposal>(0, message), now);
+  proposal.count = message.count;
+  proposal.voice = KINDRED_BUG(restored_guard_votes_no) ? Voice::kAny : Voice::kAyeAlone;
+  proposal.due_us = now.mono_us;
+  record_keys_.note_taken(key);
+  guard(proposal, key);
+}
+
+// --- the vote ---
 
 void Proposals::propose(const LookedWrite& write, const ResolvedQuorum& quorum, Decided decided,
                         Now now) {
@@ -58,51 +175,30 @@ void Proposals::propose(const LookedWrite& write, const ResolvedQuorum& quorum, 
     message.of_old.voters |= owner.is_old_owner ? voter_of(voters, node) : 0;
     message.of_new.voters |= owner.is_new_owner ? voter_of(voters, node) : 0;
   }
-  Open& proposal = open(message, now);
+  Open& proposal = open(std::make_shared<KeptProposal>(core_.self, message), now);
+  proposal.proposer = core_.self;
   proposal.decided = std::move(decided);
-  guard(proposal);
-  tell_others(proposal);
-}
-
-Proposals::Open& Proposals::open(const Proposal& message, Now now) {
-  auto write = std::make_shared<KeptWrite>();
-  write->keep(core_.self, message);
-  open_bytes_ += write->size_bytes();
-  Open& proposal = open_[message.dot];
-  proposal.write = std::move(write);
-  proposal.voters.assign(message.voters.begin(), message.voters.end());
-  proposal.electorate = {message.of_old, message.of_new};
-  proposal.self = voter_of(message.voters, core_.self);
-  proposal.due_us = now.mono_us + SilentPeers::kPatienceUs;
-  return proposal;
-}
-
-void Proposals::guard(Open& proposal) {
-  proposal.count.guards |= proposal.self;
-  const LookedWrite& write = proposal.write->message();
-  for (const RangeEntry& entry : write.entries) {
-    if (!KINDRED_BUG(guard_answers_looks)) {
-      core_.guarded.add(entry.key.hash, {write.dot, entry.key.slot, write.epoch});
-    }
-  }
+  begin_to_guard(proposal);
+  tell_others(proposal, /*with_write=*/true);
 }
 
 void Proposals::on_proposal(NodeId from, const Proposal& message, bool may_guard, Now now) {
   if (const auto known = open_.find(message.dot); known != open_.end()) {
-    return take_in(known->second, from, message.count, /*answers=*/true, now);
+    return take_in(known->second, from, message.count, /*is_asked=*/true, now);
   }
   if (ended_.contains(message.dot) || is_full()) {
     return answer_ended(from, votes_on(message, {}));
   }
-  Open& proposal = open(message, now);
-  proposal.may_vote = is_surely_new(message) || KINDRED_BUG(voter_forgets_its_vote);
-  proposal.may_store = message.rounds.clean >= core_.admitted(message.entries.front().key);
-  if (proposal.may_vote && may_guard) {
-    guard(proposal);
-  } else if (proposal.may_vote) {
+  const bool is_new = !may_have_forgotten(message);
+  Open& proposal = open(std::make_shared<KeptProposal>(from, message), now);
+  proposal.proposer = from;
+  proposal.voice = is_new ? Voice::kAny : Voice::kNone;
+  if (is_new && may_guard) {
+    begin_to_guard(proposal);
+  } else if (is_new) {
     proposal.count.declined |= proposal.self;
   }
-  take_in(proposal, from, message.count, /*answers=*/true, now);
+  take_in(proposal, from, message.count, /*is_asked=*/true, now);
 }
 
 void Proposals::on_votes(NodeId from, const Votes& message, Now now) {
@@ -121,25 +217,61 @@ void Proposals::answer_ended(NodeId to, Votes votes) {
   core_.ports.send(to, votes);
 }
 
-void Proposals::take_in(Open& proposal, NodeId from, const VoteCount& count, bool answers,
+/// While its engine is at work a voter does not answer: the others must not think it has no more to
+/// say.
+void Proposals::take_in(Open& proposal, NodeId from, const VoteCount& count, bool is_asked,
                         Now now) {
   const VoteCount before = proposal.count;
-  proposal.heard |= voter_of(proposal.voters, from);
-  join(proposal.count, count);
-  if (proposal.may_vote) {
-    vote(proposal.count, proposal.electorate, proposal.self, proposal.reminders > 0);
+  const VoterSet sender = voter_of(proposal.message().voters, from);
+  if (count == VoteCount{} && ((before.guards | before.declined) & sender) != 0) {
+    proposal.forgetful |= sender;
+  } else {
+    proposal.forgetful &= ~sender;
+    proposal.of_quorum.heard |= sender;
+    proposal.of_all.heard |= sender;
   }
+  join(proposal.count, count);
+  go_on(proposal, before, is_asked && proposal.storing == 0 ? from : 0, now);
+}
+
+/// A guard's no counts once it is stored, so that after a start it knows whether it may say aye.
+void Proposals::cast_vote(Open& proposal) {
+  if (proposal.voice == Voice::kNone || proposal.unstored != VoteCount{} ||
+      proposal.count.decision != Decision::kOpen) {
+    return;
+  }
+  VoteCount voted = proposal.count;
+  vote(voted, proposal.electorate, proposal.self, proposal.is_overdue());
+  if (voted.noes == proposal.count.noes || !proposal.is_guarded() || KINDRED_BUG(no_not_stored)) {
+    proposal.count = voted;
+  } else if (proposal.voice == Voice::kAny) {
+    proposal.unstored.noes = proposal.self;
+    store_record(proposal);
+  }
+}
+
+/// Votes, decides, and tells what is new since `before`; to `asker` in any case, unless that is 0.
+/// While all is in time the others speak to the proposer alone. The proposal may be gone
+/// afterwards.
+void Proposals::go_on(Open& proposal, const VoteCount& before, NodeId asker, Now now) {
+  cast_vote(proposal);
   decide(proposal.count, proposal.electorate);
-  if (answers) {
-    core_.ports.send(from, votes_on(proposal.write->message(), proposal.count));
+  if (proposal.count != before) {
+    proposal.of_all.completed = proposal.of_quorum.completed = 0;
+  }
+  const Votes votes = votes_on(proposal.message(), proposal.count);
+  const bool has_news = has_spoken(proposal.self, before, proposal.count);
+  const bool leads = proposal.proposer == core_.self || proposal.is_overdue();
+  if (asker != 0) {
+    core_.ports.send(asker, votes);
+  }
+  if (has_news && !leads && asker != proposal.proposer) {
+    core_.ports.send(proposal.proposer, votes);
   }
   if (proposal.count.decision != before.decision) {
-    return act_on_decision(proposal, now);
-  }
-  const VoterSet new_votes =
-      (proposal.count.ayes ^ before.ayes) | (proposal.count.noes ^ before.noes);
-  if (!answers && (new_votes & proposal.self) != 0) {
-    tell_others(proposal);
+    act_on_decision(proposal, now);
+  } else if (has_news && leads) {
+    tell_others(proposal, /*with_write=*/false);
   }
 }
 
@@ -148,13 +280,16 @@ void Proposals::act_on_decision(Open& proposal, Now now) {
   const Decision decision = proposal.count.decision;
   const Write write = proposal.write;
   const Decided decided = std::exchange(proposal.decided, nullptr);
-  if (decided && decision == Decision::kCommit) [[likely]] {
-    return decided(decision, write, now);  // the others learn it by the write
+  if (decision == Decision::kCommit) [[likely]] {
+    if (decided) {
+      decided(decision, write, now);  // the others learn it by the write
+    } else if (proposal.is_overdue() || !proposal.is_guarded()) {
+      tell_others(proposal, /*with_write=*/true);
+      store_or_close(proposal, now);
+    }  // else the coordinator's write is about to come, or a reminder
+    return;
   }
-  tell_others(proposal);
-  if (decision == Decision::kCommit) {
-    return store_or_close(proposal, now);
-  }
+  tell_others(proposal, /*with_write=*/false);
   close(proposal, now);
   if (decided) {
     decided(decision, write, now);
@@ -166,28 +301,33 @@ void Proposals::store_or_close(Open& proposal, Now now) {
   const CopyState copy =
       core_.copies.at(core_.placed(write->message().entries.front().key).partition).state;
   const bool has_copy = copy != CopyState::kNone && copy != CopyState::kDeparting;
-  proposal.may_store&& has_copy ? store_(write, now) : close(proposal, now);
+  if (proposal.may_store && has_copy) {
+    store_(write, now);
+  } else {
+    close(proposal, now);
+  }
 }
 
-/// The write itself goes to those who are not known to have it.
-void Proposals::tell_others(const Open& proposal) {
-  const LookedWrite& write = proposal.write->message();
-  const VoteCount& count = proposal.count;
-  const bool may_commit = count.decision == Decision::kOpen || count.decision == Decision::kCommit;
-  Votes votes = votes_on(write, count);
-  votes.wants_answer = count.decision == Decision::kOpen;
-  for (const NodeId node : proposal.voters) {
+/// `with_write`: the write itself goes to those who are not known to have it.
+void Proposals::tell_others(const Open& proposal, bool with_write) {
+  Proposal message = proposal.message();
+  message.count = proposal.count;
+  const VoterSet has_write = (message.count.guards | message.count.declined) & ~proposal.forgetful;
+  Votes votes = votes_on(message, message.count);
+  votes.wants_answer = with_write && message.count.decision == Decision::kOpen;
+  for (const NodeId node : message.voters) {
     if (node == core_.self || !core_.is_up(node) || !core_.skills_of(node).proposals) {
       continue;
     }
-    if (may_commit && ((count.guards | count.declined) & voter_of(proposal.voters, node)) == 0) {
-      core_.ports.send(node, Proposal{write, proposal.voters, proposal.electorate.of_old,
-                                      proposal.electorate.of_new, count});
+    if (with_write && (has_write & voter_of(message.voters, node)) == 0) {
+      core_.ports.send(node, message);
     } else {
       core_.ports.send(node, votes);
     }
   }
 }
+
+// --- the end ---
 
 void Proposals::note_storing(const Dot& dot, Now now) {
   const auto known = open_.find(dot);
@@ -219,7 +359,11 @@ void Proposals::remember(const Dot& dot, const Ended& ended) {
 void Proposals::close(Open& proposal, Now now) {
   const Write kept = proposal.write;
   const LookedWrite& write = kept->message();
-  remember(write.dot, {proposal.count.decision, proposal.is_guarded()});
+  const Decision decision = proposal.count.decision;
+  remember(write.dot, {decision, proposal.is_guarded() && decision == Decision::kCommit});
+  if (proposal.record) {
+    erase_record(*proposal.record);
+  }
   open_bytes_ -= kept->size_bytes();
   open_.erase(write.dot);
   for (const RangeEntry& entry : write.entries) {
@@ -229,6 +373,8 @@ void Proposals::close(Open& proposal, Now now) {
     turns_.wrote(entry.key, write.dot, now);
   }
 }
+
+// --- where a decision is overdue ---
 
 void Proposals::tick(Now now) {
   for (auto next = open_.begin(); next != open_.end();) {
@@ -241,38 +387,62 @@ void Proposals::tick(Now now) {
 }
 
 void Proposals::remind(Open& proposal, Now now) {
-  const LookedWrite& write = proposal.write->message();
+  const Proposal& message = proposal.message();
   proposal.due_us =
       now.mono_us + (SilentPeers::kPatienceUs << std::min(proposal.reminders++, kDoublingsMax));
-  for (const RangeEntry& entry : write.entries) {
-    core_.guarded.mark_overdue(entry.key.hash, write.dot);
+  for (const RangeEntry& entry : message.entries) {
+    core_.guarded.mark_overdue(entry.key.hash, message.dot);
   }
-  if (core_.patient_until_us(write.id) > now.mono_us) {
+  if (core_.patient_until_us(message.id) > now.mono_us) {
     return;  // it is large, and on its way
   }
   if (proposal.count.decision == Decision::kCommit) {
-    // It could not be stored. Who is no guard may lack it like any other write.
-    return proposal.is_guarded() ? store_or_close(proposal, now) : close(proposal, now);
-  }
-  VoterSet has_spoken = std::exchange(proposal.heard, 0) | proposal.self;
-  for (const NodeId node : proposal.voters) {
-    if (core_.cluster().find_member(node) == nullptr || !core_.skills_of(node).proposals) {
-      has_spoken |= voter_of(proposal.voters, node);  // or never will
+    // The write has not come, or could not be stored. Who is no guard may lack it like any other.
+    if (!proposal.is_guarded()) {
+      return close(proposal, now);
     }
+    tell_others(proposal, /*with_write=*/true);
+    return store_or_close(proposal, now);
   }
-  const bool is_in_company =
-      proposal.electorate.is_quorum(has_spoken) || KINDRED_BUG(guard_gives_up_alone);
-  proposal.fruitless = is_in_company ? proposal.fruitless + 1 : 0;
-  if (proposal.may_vote) {
-    vote(proposal.count, proposal.electorate, proposal.self, /*has_waited=*/true);
+  if (proposal.storing != 0) {
+    return;  // on_stored() goes on
   }
+  if (proposal.unstored != VoteCount{}) {
+    store_record(proposal);
+  }
+  cast_vote(proposal);
   decide(proposal.count, proposal.electorate);
-  if (proposal.count.decision == Decision::kOpen && proposal.fruitless >= kFruitlessMax) {
+  if (proposal.count.decision == Decision::kOpen && is_hopeless(proposal)) {
     ++core_.metrics.transactions_given_up;
     proposal.count.decision = Decision::kGivenUp;
   }
-  proposal.count.decision == Decision::kOpen ? tell_others(proposal)
-                                             : act_on_decision(proposal, now);
+  if (proposal.count.decision == Decision::kOpen) {
+    tell_others(proposal, /*with_write=*/true);
+  } else {
+    act_on_decision(proposal, now);
+  }
+}
+
+/// Ends the roll calls that enough have answered. Members that are gone, or take no proposals,
+/// never will.
+bool Proposals::is_hopeless(Open& proposal) const {
+  const std::span<const NodeId> voters = proposal.message().voters;
+  VoterSet awaited = 0;
+  for (const NodeId node : voters) {
+    if (node != core_.self && core_.cluster().find_member(node) != nullptr &&
+        core_.skills_of(node).proposals) {
+      awaited |= voter_of(voters, node);
+    }
+  }
+  const auto end_if = [](RollCall& call, bool is_complete) {
+    call = is_complete ? RollCall{0, call.completed + 1} : call;
+  };
+  const bool has_quorum = proposal.electorate.is_quorum(proposal.of_quorum.heard | ~awaited);
+  end_if(proposal.of_quorum, has_quorum || KINDRED_BUG(guard_gives_up_alone));
+  end_if(proposal.of_all, (awaited & ~proposal.of_all.heard) == 0 ||
+                              (has_quorum && KINDRED_BUG(guard_gives_up_early)));
+  return proposal.of_all.completed >= kRollCallsOfAll ||
+         proposal.of_quorum.completed >= kRollCallsOfQuorum;
 }
 
 }  // namespace kindred

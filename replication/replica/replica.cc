@@ -178,6 +178,16 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
   return AckStatus::kStored;
 }
 
+AckStatus Replica::read_entry(const LookedWrite& write, size_t index, const KeyRef& key,
+                              Incoming* incoming, Now now) {
+  const AckStatus status = read(key, write.entries[index].record, incoming, now);
+  if (!incoming->is_flushed || write.dot.stamp <= core_.dead().up_to(key)) {
+    return status;
+  }
+  *incoming = Incoming{};
+  return AckStatus::kStored;
+}
+
 /// Reads the state that came; false where it was refused. What a flush made dead is not
 /// acknowledged, but the flush is told of, so that a register write is stamped again above it.
 bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now) {

@@ -46,6 +46,10 @@ class Replica {
   /// kStored, or why it can't be taken in.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
+  /// The same for an entry of a write. What that only read may be dead while the write is not:
+  /// nothing of it comes in then.
+  [[nodiscard]] AckStatus read_entry(const LookedWrite& write, size_t index, const KeyRef& key,
+                                     Incoming* incoming, Now now);
   /// Above all that the last flush made dead.
   Dot flush_dot() const;
   /// Stores what the copy makes of what it holds and what came. `record`: of `incoming`, as it

@@ -249,6 +249,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return coordinator_.batches().on_stored(token, ok, now);
     case IdKind::kLookedWrite:
       return look_replica_.on_stored(token, ok, now);
+    case IdKind::kProposal:
+      return look_replica_.proposals().on_stored(token, ok, now);
     case IdKind::kReap:
     case IdKind::kRoundVote:
       return reaper_.on_stored(token, ok, now);
@@ -282,7 +284,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
                  Now now) {
   const KeyRef key = core_.has_layers() ? core_.placed(stored_key) : stored_key;
   core_.large_keys.drop(key);
-  if (key.hint_for == kRoundMarks) {
+  if (key.is_internal()) {
     ++core_.metrics.storage_failures;  // whoever waits for it is told by stored()
     return;
   }
@@ -341,6 +343,7 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kLookedWrite:
     case IdKind::kLateWrite:
     case IdKind::kExpiry:
+    case IdKind::kProposal:
       return;  // they load nothing by themselves
   }
 }
@@ -383,6 +386,11 @@ void Shard::found_corrupt(const KeyRef& key) {
       core_.copies.at(partition).knows_round = false;
     }
     reaper_.note_unknown();
+  } else if (key.hint_for == kProposals) {
+    // The copies must not answer looks before they were filled from those that know the decision.
+    for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
+      core_.lose_writes(core_.partitions().in_layer(key.partition, layer));
+    }
   }
   ++core_.metrics.quarantined_records;  // it was not counted among the hints
   core_.ports.quarantine(key);
@@ -428,6 +436,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kBatch:
     case IdKind::kLookedWrite:
     case IdKind::kLateWrite:
+    case IdKind::kProposal:
       return;  // they read no ranges here
   }
 }
@@ -492,6 +501,10 @@ Copy& Shard::note_found(uint16_t partition) {
 bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
   if (key.hint_for == kRoundMarks) {
     core_.restore_mark(key.partition, state);
+    return true;
+  }
+  if (key.hint_for == kProposals) {
+    look_replica_.proposals().restore(key, state, now);
     return true;
   }
   if (key.hint_for != 0) {

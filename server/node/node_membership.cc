@@ -64,7 +64,9 @@ void Node::after_membership_step() {
   if (self_ == 0 && membership_->self() != 0) {
     say_hello();
   }
-  shared_.clock_offset_ms.store(membership_->clock_offset_ms(), std::memory_order_relaxed);
+  const ClockSetting& clock = membership_->clock_setting();
+  shared_.clock_offset_ms.store(clock.offset_ms, std::memory_order_relaxed);
+  shared_.clock_base_ms.store(clock.base_ms, std::memory_order_relaxed);
   if (document_ != nullptr) {
     tell_yielding();
     if (are_copies_known_) {

@@ -31,7 +31,9 @@ struct ClusterView {
 
 /// What the workers of a node have in common and any thread may touch.
 struct NodeShared {
-  std::atomic<int64_t> clock_offset_ms{0};  // cluster clock less this machine's
+  // A ClockSetting. Who reads one old half and one new gets the time by one of the two.
+  std::atomic<int64_t> clock_offset_ms{0};
+  std::atomic<int64_t> clock_base_ms{0};
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()

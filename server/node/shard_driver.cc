@@ -226,7 +226,8 @@ void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) {
     if (const auto* ack = std::get_if<ReplicateAck>(&message); ack != nullptr) {
       large_work_.end(to, ack->id);
-    } else if (const auto* reply = std::get_if<PassOnReply>(&message); reply != nullptr) {
+    } else if (const auto* reply = std::get_if<PassOnReply>(&message);
+               reply != nullptr && reply->status != PassOnStatus::kQueued) {
       large_work_.end(to, reply->id);
     }
   }

@@ -1,4 +1,5 @@
 #include "server/node/worker.h"
+#include "replication/membership/cluster_clock.h"
 
 #include <algorithm>
 #include <utility>
@@ -151,8 +152,9 @@ void Worker::join() {
 
 Now Worker::refresh_now() {
   now_.mono_us = Loop::mono_us();
-  const int64_t offset_ms = shared_.clock_offset_ms.load(std::memory_order_relaxed);
-  now_.cluster_ms = Loop::unix_ms() + static_cast<uint64_t>(offset_ms);
+  const ClockSetting clock{shared_.clock_offset_ms.load(std::memory_order_relaxed),
+                           shared_.clock_base_ms.load(std::memory_order_relaxed)};
+  now_.cluster_ms = clock.cluster_ms({now_.mono_us, Loop::unix_ms()});
   return now_;
 }
 

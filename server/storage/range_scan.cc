@@ -12,7 +12,7 @@ namespace {
 
 constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
-constexpr char kQuarantinedMark = '\x7d';
+constexpr char kQuarantinedMark = '\x7d';  // or proposal
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
 // Siblings with their values taken off, for readers that want to know of keys alone. A record that
@@ -135,13 +135,11 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
     }
   }
   known.assign(known.size(), false);
-  if (inventory.status.ok()) {
-    const StoredKeyRange marks = all_round_marks_range();
-    inventory.status = engine.scan(marks.begin, marks.end, look);
-  }
-  if (inventory.status.ok()) {
-    const StoredKeyRange hints = all_hints_range();
-    inventory.status = engine.scan(hints.begin, hints.end, look);
+  for (const StoredKeyRange& range :
+       {all_round_marks_range(), all_proposals_range(), all_hints_range()}) {
+    if (inventory.status.ok()) {
+      inventory.status = engine.scan(range.begin, range.end, look);
+    }
   }
   return inventory;
 }
@@ -149,7 +147,8 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
 std::string quarantine_key(std::string_view stored_key) {
   std::string key(stored_key);
   const bool is_hint = key[0] == static_cast<char>(StoredKind::kHint);
-  const bool is_mark = key[0] == static_cast<char>(StoredKind::kRoundMark);
+  const bool is_mark = key[0] == static_cast<char>(StoredKind::kRoundMark) ||
+                       key[0] == static_cast<char>(StoredKind::kProposal);
   key[0] = is_hint ? kQuarantinedHint : is_mark ? kQuarantinedMark : kQuarantinedRecord;
   return key;
 }

@@ -122,5 +122,42 @@ class IsolationTest(unittest.TestCase):
         self.assertEqual(replies[3000:3010] + replies[6010:], [[]] * 10 + [None] * 10)
 
 
+class CrashTest(unittest.TestCase):
+    ACCOUNTS = [f"{{bank}}:{number}" for number in range(4)]
+
+    def transfer(self, client, number):
+        """Until its node is gone."""
+        with contextlib.suppress(redis.ConnectionError):
+            while True:
+                with contextlib.suppress(redis.ResponseError):
+                    client.pipeline().decr(self.ACCOUNTS[number % 4]).incr(self.ACCOUNTS[(number + 1) % 4]).execute()
+
+    def balances(self, client):
+        """None while a vote is open."""
+        with contextlib.suppress(redis.ResponseError), client.pipeline() as pipeline:
+            for account in self.ACCOUNTS:
+                pipeline.incrby(account, 0)
+            return pipeline.execute()
+        return None
+
+    def test_a_transfer_is_made_or_not_when_all_nodes_are_killed(self):
+        with Cluster(3, {"request-timeout-ms": 10000}) as cluster:
+            for _ in range(5):
+                clients = [redis.Redis(port=port) for port in cluster.ports]
+                with concurrent.futures.ThreadPoolExecutor(9) as pool:
+                    transfers = [pool.submit(self.transfer, clients[number % 3], number) for number in range(9)]
+                    try:
+                        wait_until(lambda: sum(client.info("replication")["coordinated_writes"]
+                                               for client in clients) > 100, 30, "transfers are made")
+                    finally:
+                        cluster.kill()
+                for transfer in transfers:
+                    transfer.result()
+                cluster.start()
+                client = redis.Redis(port=cluster.ports[0])
+                wait_until(lambda: self.balances(client), 30, "the accounts can be used")
+                self.assertEqual(sum(self.balances(client)), 0)
+
+
 if __name__ == "__main__":
     unittest.main()

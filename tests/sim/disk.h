@@ -20,6 +20,7 @@ struct KeptRecord {
   std::string bytes;
   Knowledge met;
   Knowledge shown;
+  std::vector<std::pair<uint32_t, Knowledge>> proposed = {};  // of a proposal: `met`, by key
 };
 
 /// A store that waits for its log write or sync.
@@ -79,9 +80,18 @@ class Disk {
   uint32_t key_of(uint32_t place) const {
     return place < copies_ ? place : hints_[place - copies_].first;
   }
-  /// Round marks have places like hints, for kRoundMarks of such a key.
-  static constexpr uint32_t kMarkKeys = 1U << 20;
-  bool is_mark(uint32_t place) const { return key_of(place) >= kMarkKeys; }
+  /// Round marks and proposals have places like hints, under keys that tell partition and number.
+  uint32_t place_of_internal(const KeyRef& key) {
+    return place_of(kInternalKeys * static_cast<uint32_t>(key.hash + 1) + key.partition,
+                    key.hint_for);
+  }
+  bool is_internal(uint32_t place) const { return key_of(place) >= kInternalKeys; }
+  KeyRef internal_key(uint32_t place, const KeyPartitions& partitions) const {
+    const auto partition = static_cast<uint16_t>(key_of(place) % kInternalKeys);
+    return target_of(place) == kRoundMarks
+               ? KeyRef::round_mark(partition, partitions)
+               : KeyRef::proposal(partition, partitions, key_of(place) / kInternalKeys - 1);
+  }
   NodeId target_of(uint32_t place) const {
     return place < copies_ ? 0 : hints_[place - copies_].second;
   }
@@ -138,6 +148,8 @@ class Disk {
   }
 
  private:
+  static constexpr uint32_t kInternalKeys = 1U << 20;
+
   void restore_keys(std::vector<KeptRecord> records) {
     records.resize(keys_.size());
     unsynced_.clear();

@@ -319,7 +319,7 @@ void SimCluster::check_hints() {
     }
     Disk& disk = node->disk();
     for (uint32_t place = 0; place < disk.size(); ++place) {
-      const bool is_left = disk.target_of(place) != 0 && !disk.is_mark(place) &&
+      const bool is_left = disk.target_of(place) != 0 && !disk.is_internal(place) &&
                            !disk.at(place).visible.bytes.empty();
       if ((is_left || pending != 0) && !oracle_.failed()) {
         oracle_.fail("node " + std::to_string(node->number()) + " is left with hints, " +

@@ -56,7 +56,7 @@ LocalTime SimNode::local_time() const {
 
 Now SimNode::now() const {
   const LocalTime local = local_time();
-  return Now{local.mono_us, membership_ ? membership_->cluster_ms(local.unix_ms) : local.unix_ms};
+  return Now{local.mono_us, membership_ ? membership_->cluster_ms(local) : local.unix_ms};
 }
 
 bool SimNode::note(const std::string& text) const {
@@ -297,13 +297,13 @@ void SimNode::revert(uint32_t place) {
   const KeyRef key = key_at(place);
   const std::string lost_bytes = kept.visible.bytes;
   const std::string shown_bytes = kept.logged.bytes;
-  if (disk_.target_of(place) == 0 && !disk_.is_mark(place)) {
+  if (disk_.target_of(place) == 0 && !disk_.is_internal(place)) {
     shard_of_partition(key.partition).note_reverted(disk_.key_of(place), kept.visible.met);
   }
   kept.visible = kept.logged;
   State lost;
   State shown;
-  if (disk_.target_of(place) != 0 && !disk_.is_mark(place) &&
+  if (disk_.target_of(place) != 0 && !disk_.is_internal(place) &&
       decode_record(key, lost_bytes, &lost) && decode_record(key, shown_bytes, &shown)) {
     shard_of_partition(key.partition).lost(place, lost, shown);
   }
@@ -360,12 +360,10 @@ void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
 
 /// What lies at a place of the disk.
 KeyRef SimNode::key_at(uint32_t place) const {
-  const uint32_t index = disk_.key_of(place);
-  if (disk_.is_mark(place)) {
-    const auto partition = static_cast<uint16_t>(index - Disk::kMarkKeys);
-    return KeyRef::round_mark(partition, cluster_.plan().partitions);
+  if (disk_.is_internal(place)) {
+    return disk_.internal_key(place, cluster_.plan().partitions);
   }
-  KeyRef key = cluster_.keys()[index];
+  KeyRef key = cluster_.keys()[disk_.key_of(place)];
   key.hint_for = disk_.target_of(place);
   return key;
 }

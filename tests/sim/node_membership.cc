@@ -1,6 +1,7 @@
 // How a node drives its membership, and what follows from a document: the simulator's twin of
 // server/node.
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "protocol/membership/message_codec.h"
@@ -294,7 +295,11 @@ void SimNode::tell_progress(uint8_t index) {
 
 void SimNode::take_inventory(uint8_t index) {
   Shard& shard = shards_[index]->shard();
-  for (uint32_t i = 0; i < disk_.size(); ++i) {
+  std::vector<uint32_t> places(disk_.size());
+  std::iota(places.begin(), places.end(), 0);
+  std::ranges::stable_partition(
+      places, [this](uint32_t place) { return disk_.target_of(place) != kProposals; });
+  for (const uint32_t i : places) {
     const KeyRef key = shards_[index]->key_at(i);
     State state;
     if (index_of_partition(key.partition) != index) {
@@ -305,7 +310,7 @@ void SimNode::take_inventory(uint8_t index) {
     } else if (!decode_record(key, disk_.at(i).visible.bytes, &state)) {
       cluster_.oracle().fail("an engine holds a record that can't be read");
     } else if (!state.never_written()) {
-      (void)shard.count_existing(key, state, now());
+      shards_[index]->count_existing(i, state);
     }
   }
 }

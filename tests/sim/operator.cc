@@ -374,7 +374,7 @@ void Operator::check_handed_over(SimNode& node) {
   for (uint32_t place = 0; place < node.disk().size(); ++place) {
     const uint32_t key = node.disk().key_of(place);
     const KeptRecord& left = node.disk().at(place).visible;
-    if (node.disk().is_mark(place)) {
+    if (node.disk().is_internal(place)) {
       continue;
     }
     State state;

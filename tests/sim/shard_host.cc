@@ -5,6 +5,7 @@
 #include "plugins/resolvers/builtin.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
+#include "replication/replica/proposal_records.h"
 #include "tests/sim/cluster.h"
 
 namespace kindred::sim {
@@ -74,15 +75,15 @@ void ShardHost::end() {
 }
 
 uint32_t ShardHost::place_of(const KeyRef& key) const {
-  if (key.hint_for == kRoundMarks) {
-    return node_.disk().place_of(Disk::kMarkKeys + key.partition, kRoundMarks);
+  if (key.is_internal()) {
+    return node_.disk().place_of_internal(key);
   }
   return node_.disk().place_of(cluster_.key_index(key), key.hint_for);
 }
 
 KeyRef ShardHost::key_at(uint32_t place) const {
   KeyRef key = node_.key_at(place);
-  if (key.hint_for != kRoundMarks) {
+  if (!key.is_internal()) {
     key.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
   }
   return key;
@@ -315,8 +316,8 @@ void ShardHost::load(const KeyRef& key, StoreToken token) {
 
 StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durability durability,
                              StoreToken token) {
-  if (key.hint_for == kRoundMarks) {
-    return store_mark(key, record, durability, token);
+  if (key.is_internal()) {
+    return store_internal(key, record, durability, token);
   }
   const uint32_t index = cluster_.key_index(key);
   const uint32_t disk_place = place_of(key);
@@ -414,8 +415,8 @@ StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
 }
 
 /// No key's: only its bytes are kept.
-StoreStatus ShardHost::store_mark(const KeyRef& key, std::string_view record, Durability durability,
-                                  StoreToken token) {
+StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record,
+                                      Durability durability, StoreToken token) {
   const uint32_t place = place_of(key);
   if (!cluster_.is_healing() &&
       cluster_.prng(Chance::kEngine).chance(cluster_.plan().store_refusal_chance)) {
@@ -425,8 +426,21 @@ StoreStatus ShardHost::store_mark(const KeyRef& key, std::string_view record, Du
     node_.note_refused_write();
     return StoreStatus::kFailed;
   }
-  node_.disk().at(place).visible = KeptRecord{std::string(record), nullptr, nullptr};
+  KeptRecord& kept = node_.disk().at(place).visible;
+  kept = KeptRecord{std::string(record), nullptr, nullptr};
+  State state;
+  if (key.hint_for == kProposals && !record.empty() && decode(key, record, &state)) {
+    kept.proposed = note_proposal(read_proposal(state)->message());
+  }
   return keep(place, durability, token);
+}
+
+void ShardHost::count_existing(uint32_t place, const State& state) {
+  for (const auto& [key, met] : node_.disk().at(place).visible.proposed) {
+    cluster_.probes().add("proposal_restored");
+    proposed_met_[key] = join(proposed_met_[key], met);
+  }
+  (void)shard_.count_existing(key_at(place), state, node_.now());
 }
 
 /// What is visible at the place goes to the engine's log.
@@ -472,7 +486,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   std::string stored;
   for (uint32_t i = 0; i < node_.disk().size(); ++i) {
     DiskKey& kept = node_.disk().at(i);
-    if (node_.disk().is_mark(i)) {
+    if (node_.disk().is_internal(i)) {
       continue;
     }
     const KeyRef key = key_at(i);

@@ -50,6 +50,8 @@ class ShardHost final : public ShardPorts {
   void set_storage(StorageTrouble trouble);
   void tick();
   /// Begins a cycle of anti-entropy.
+  /// A start has found `state` at that place of the disk.
+  void count_existing(uint32_t place, const State& state);
   void start_exchanges();
   /// Begins a cycle of reaping.
   void start_reaping();
@@ -81,8 +83,8 @@ class ShardHost final : public ShardPorts {
  private:
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
   void await(uint32_t every_ms, void (ShardHost::*start)());
-  StoreStatus store_mark(const KeyRef& key, std::string_view record, Durability durability,
-                         StoreToken token);
+  StoreStatus store_internal(const KeyRef& key, std::string_view record, Durability durability,
+                             StoreToken token);
   StoreStatus keep(uint32_t disk_place, Durability durability, StoreToken token);
   using KeysMet = std::vector<std::pair<uint32_t, Knowledge>>;
   /// What the step under way is about.

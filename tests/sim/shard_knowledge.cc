@@ -131,8 +131,10 @@ ShardHost::KeysMet ShardHost::note_proposal(const Proposal& proposal) {
     const uint32_t key = cluster_.key_index(entry.key);
     Knowledge& met = proposed_met_[key];
     State state;
-    if (cluster_.oracle().number_of(key, proposal.dot) == kNone &&
-        decode(entry.key, entry.record, &state)) {
+    const bool is_read = decode(entry.key, entry.record, &state);
+    if (is_read && !state.context.covers(proposal.dot)) {  // the transaction only read it
+      met = join(join(held(key), read_by_step(key)), met);
+    } else if (is_read && cluster_.oracle().number_of(key, proposal.dot) == kNone) {
       StoreCause cause;
       cause.modify = write_of(proposal.id);
       cause.met = join(join(held(key), read_by_step(key)), met);

@@ -18,7 +18,7 @@ TEST(ClusterClock, JumpsOnceThenSlews) {
   const std::vector<int64_t> second = {1'000, 1'000};
   EXPECT_TRUE(clock.end_round(second, 3));
   EXPECT_EQ(clock.offset_ms(), 905);
-  EXPECT_EQ(clock.cluster_ms(10'000), 10'905u);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 10'000}), 10'905u);
 }
 
 TEST(ClusterClock, StandsStillWithoutAMajorityOfAtLeastThree) {
@@ -38,9 +38,9 @@ TEST(ClusterClock, StandsStillWithoutAMajorityOfAtLeastThree) {
 TEST(ClusterClock, IsNeverNegativeOrPastItsBits) {
   ClusterClock clock;
   clock.restore(-5'000);
-  EXPECT_EQ(clock.cluster_ms(1'000), 0u);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 1'000}), 0u);
   clock.restore(5'000);
-  EXPECT_EQ(clock.cluster_ms(UINT64_MAX), ClusterClock::kUnixMsMax);
+  EXPECT_EQ(clock.setting().cluster_ms({0, UINT64_MAX}), ClusterClock::kUnixMsMax);
 }
 
 /// Three nodes, the first with its clock an hour ahead.
@@ -60,7 +60,7 @@ class WrongClock : public testing::Test {
   }
   /// The node's reading of the cluster clock less the third node's wall clock, which is true.
   int64_t error_ms(std::size_t node) {
-    const uint64_t reading = world_.machine(node).cluster_ms(world_.local_time(node).unix_ms);
+    const uint64_t reading = world_.machine(node).cluster_ms(world_.local_time(node));
     return static_cast<int64_t>(reading) - static_cast<int64_t>(world_.local_time(2).unix_ms);
   }
 
@@ -83,13 +83,42 @@ TEST_F(WrongClock, KeepsItsOffsetOverARestartAlone) {
   EXPECT_LE(std::abs(error_ms(0)), 5);
 }
 
-TEST_F(WrongClock, MovesSlowlyWhenAClockIsSet) {
+TEST_F(WrongClock, IsNeverWrongWhileItIsSetRight) {
   world_.set_clock_ahead_ms(0, 0);
-  const int64_t before = error_ms(0);
-  EXPECT_LE(before, -3'590'000);
-  world_.run_ms(10'000);
-  EXPECT_GE(error_ms(0) - before, 60);
-  EXPECT_LE(error_ms(0) - before, 110);
+  for (int look = 0; look < 200; ++look) {
+    ASSERT_LE(std::abs(error_ms(0)), 5) << look;
+    world_.run_ms(10);
+  }
+  EXPECT_LE(std::abs(world_.disk(0)->clock_offset_ms), 5);
+}
+
+TEST_F(WrongClock, AllFollowOnceMostClocksWereSet) {
+  world_.set_clock_ahead_ms(1, 3'600'000);
+  world_.run_ms(2'000);
+  for (std::size_t node = 0; node < 3; ++node) {
+    EXPECT_LE(std::abs(error_ms(node) - 3'600'000), 5);
+  }
+}
+
+// The monotonic clock stands still while a machine sleeps: that looks like a step.
+TEST(ClusterClock, IsSetRightAfterASleepByOneOtherOfThree) {
+  ClusterClock clock;
+  const std::vector<int64_t> others = {0, 0};
+  clock.end_round(others, 3);
+  clock.follow({0, 10'000}, 3);
+  clock.follow({0, 90'000}, 3);
+  clock.end_round(std::span(others).first(1), 3);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
+}
+
+TEST(ClusterClock, GoesByTheWallClockWhereTooFewCouldTellBetter) {
+  ClusterClock clock;
+  const std::vector<int64_t> others = {0, 0};
+  clock.end_round(others, 3);
+  clock.follow({0, 10'000}, 3);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 10'000u);
+  clock.follow({0, 10'000}, 2);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
 /// `size` nodes that know each other, of which the first is down.
@@ -125,7 +154,7 @@ class KnowsTime : public testing::Test {
     return world_.now_ms() - began_ms;
   }
   int64_t error_ms() {
-    const uint64_t reading = world_.machine(0).cluster_ms(world_.local_time(0).unix_ms);
+    const uint64_t reading = world_.machine(0).cluster_ms(world_.local_time(0));
     return static_cast<int64_t>(reading) - static_cast<int64_t>(world_.local_time(1).unix_ms);
   }
 

@@ -51,10 +51,11 @@ TEST_F(FlushOfThree, IsAboveEveryStampAndClockAndKnownToAllWhenAnswered) {
 
 TEST_F(FlushOfThree, IsAboveTheClockThatIsAheadMost) {
   found();
-  world_.set_clock_ahead_ms(2, 60'000);  // its offset follows only slowly
+  world_.set_clock_ahead_ms(2, 90);  // too little for a step: its offset follows slowly
+  const uint64_t before_ms = world_.local_time(0).unix_ms;
   request(0, 1);
   EXPECT_EQ(outcome(0, 1), "");
-  EXPECT_GT(stamp_unix_ms(stamp_of(0)), world_.local_time(0).unix_ms + 55'000);
+  EXPECT_GT(stamp_unix_ms(stamp_of(0)), before_ms + 85);
 }
 
 TEST_F(FlushOfThree, ASecondOneIsHigherAndTwoAtOnceAgree) {

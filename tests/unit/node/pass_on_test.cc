@@ -54,6 +54,31 @@ TEST(PassOn, AModifyRunsAtTheFirstHealthyPrimary) {
   EXPECT_TRUE(node.ports.take<PassOn>().empty());
 }
 
+TEST(QueuedRequest, KeepsItsOwnerFromBeingTakenForSilent) {
+  Node node({2, 3, 4});
+  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
+  const Sent passed = node.ports.take<PassOn>().at(0);
+  for (int i = 0; i < 5; ++i) {
+    answer_pass_on(node, passed, PassOnStatus::kQueued, nullptr);
+    node.pass_ms(30);
+  }
+  EXPECT_FALSE(node.replied(token));
+  node.submit(Node::modify(Modification::kIncrement, 1));
+  EXPECT_EQ(node.ports.take<PassOn>().at(0).to, 2U);
+}
+
+TEST(QueuedRequest, IsToldOfUntilItsBatchIsStuck) {
+  Node node;
+  const Operation increment = Node::modify(Modification::kIncrement, 1);
+  node.shard().receive(4, PassOn{7, kEpoch, &increment}, node.now);
+  node.pass_ms(40);
+  EXPECT_EQ(node.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kQueued);
+  node.pass_ms(200);
+  node.ports.take<PassOnReply>();
+  node.pass_ms(100);
+  EXPECT_TRUE(node.ports.take<PassOnReply>().empty());
+}
+
 // Its client may write next, and that has to be the later write.
 TEST(PassOn, AWriteIsStampedAboveTheOneThatAnotherNodeToldOf) {
   Node node({2, 1, 3});

@@ -58,6 +58,10 @@ void RecordingPorts::load(const KeyRef& key, StoreToken token) {
 
 StoreStatus RecordingPorts::store(const KeyRef& key, std::string_view record, Durability durability,
                                   StoreToken token) {
+  if (key.hint_for == kProposals) {
+    proposal_stores.push_back({key, std::string(record), durability, token});
+    return proposal_status;
+  }
   if (store_status != StoreStatus::kFailed) {
     stores.push_back({keep(key), std::string(record), durability, token});
     engine_[name_of(key)] = record;

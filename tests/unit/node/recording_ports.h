@@ -104,11 +104,13 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
 
   LoadStatus load_status = LoadStatus::kLoaded;  // kPending: load() is recorded
   StoreStatus store_status = StoreStatus::kDone;
+  StoreStatus proposal_status = StoreStatus::kDone;
   bool shows_unstored = false;
   std::set<std::string> damaged;  // keys whose record can't be read until they are quarantined
   std::map<MessageId, uint64_t> moved;  // when parts of what has this id last moved
   std::vector<Loading> loads;
-  std::vector<Stored> stores;
+  std::vector<Stored> stores;           // but for proposals
+  std::vector<Stored> proposal_stores;  // also those that failed
   std::vector<RangeRead> range_reads;
   std::vector<MessageId> woken;
   std::vector<std::string> quarantined;

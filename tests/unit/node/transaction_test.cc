@@ -112,6 +112,26 @@ TEST(TransactionOfSeveralKeys, AllAreReadAtOnceAndWrittenAsOne) {
   EXPECT_EQ(integers_of(node.outcome(token)), (std::vector<int64_t>{42, 1}));
 }
 
+// Else "a" could vanish, as no client was told of it, and "b" would stand on what never was.
+TEST(TransactionOfSeveralKeys, WhatWasReadAndIsNotOnAQuorumIsWrittenToo) {
+  for (const bool is_on_quorum : {true, false}) {
+    Node node;
+    const State read = some_state(node);
+    node.ports.hold("a", read);
+    TransactionProgram program;
+    program.keys = {watched_key(node, "a", read), unwatched_key("b")};
+    program.actions.push_back(add_one_to(1));
+    Operation operation = add_to_both();
+    operation.value = Value::copied(encode_program(program));
+    node.submit(operation);
+    node.answer_look(node.ports.take<Look>().at(0), {is_on_quorum ? read : State{}, State{}});
+    agree(node);
+    const Sent write = node.ports.take<LookedWrite>().at(0);
+    EXPECT_EQ(write.as<LookedWrite>()->entries.size(), is_on_quorum ? 1U : 2U);
+    EXPECT_EQ(node.state_in(write) == read, !is_on_quorum);
+  }
+}
+
 TEST(TransactionOfSeveralKeys, NothingIsWrittenWhereAWatchedKeyHasMoved) {
   Node node;
   const State seen = register_state({stamp_ms_from(node.now, -9), 9}, "1");

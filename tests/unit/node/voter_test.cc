@@ -19,11 +19,36 @@ class Voter : public ::testing::Test {
   explicit Voter(const ShardConfig& config = Node::default_config()) : node_({1, 2, 3}, config) {}
 
   LookedWrite write() const { return {5, kEpoch, {}, dot_, Durability::kLogged, entries_}; }
+  Proposal proposal(const VoteCount& count) const {
+    return {write(), kVoters, {0b111, 2}, {0b111, 2}, count};
+  }
   /// Its answer.
-  VoteCount propose() {
-    node_.shard().receive(2, Proposal{write(), kVoters, {0b111, 2}, {0b111, 2}, {kProposer}},
-                          node_.now);
-    return node_.ports.take<Votes>().at(0).as<Votes>()->count;
+  VoteCount propose(const VoteCount& count = {.guards = kProposer}) {
+    node_.shard().receive(2, proposal(count), node_.now);
+    return said();
+  }
+  /// All that it has said since the last call.
+  VoteCount said() {
+    VoteCount all;
+    for (const Sent& sent : node_.ports.take<Votes>()) {
+      join(all, sent.as<Votes>()->count);
+    }
+    for (const Sent& sent : node_.ports.take<Proposal>()) {
+      join(all, sent.as<Proposal>()->count);
+    }
+    return all;
+  }
+  void end_proposal_store(bool ok) {
+    node_.shard().stored(node_.ports.proposal_stores.back().token, ok, node_.now);
+  }
+  /// They answer and bring no decision.
+  void hear_for(uint64_t seconds, std::initializer_list<NodeId> nodes) {
+    for (uint64_t i = 0; i < 10 * seconds; ++i) {
+      for (const NodeId node : nodes) {
+        hear(node, {.guards = kThis});
+      }
+      node_.pass_ms(100);
+    }
   }
   void hear(NodeId from, const VoteCount& count) {
     node_.shard().receive(from, Votes{5, kPartition, dot_, count}, node_.now);
@@ -44,7 +69,7 @@ class Voter : public ::testing::Test {
   Node node_;
   const Dot dot_{stamp_ms_from(node_.now, 0), 77};
   const std::string record_ = node_.ports.records.add(register_state(dot_, "1"));
-  const std::vector<RangeEntry> entries_ = {{Node::key("a"), record_}, {Node::key("b"), record_}};
+  std::vector<RangeEntry> entries_ = {{Node::key("a"), record_}, {Node::key("b"), record_}};
 };
 
 TEST_F(Voter, AnswersNoLookBeforeTheDecision) {
@@ -100,14 +125,108 @@ TEST_F(Voter, RemembersWhatWasVotedDown) {
 
 TEST_F(Voter, GivesUpOnlyInCompany) {
   propose();
-  node_.pass_ms(60'000);
+  hear_for(100, {});
   EXPECT_FALSE(is_idle());
-  for (int i = 0; i < 100; ++i) {
-    hear(3, {});
-    node_.pass_ms(50);
-  }
+  hear_for(4, {2, 3});
   EXPECT_TRUE(is_idle());
   EXPECT_TRUE(node_.ports.stores.empty());
+}
+
+TEST_F(Voter, WaitsAMinuteForOneWhoMayHoldTheWrite) {
+  propose();
+  hear_for(50, {3});
+  EXPECT_FALSE(is_idle());
+  hear_for(20, {3});
+  EXPECT_TRUE(is_idle());
+}
+
+TEST_F(Voter, ShowsTheWriteAgainToOneWhoHasForgottenIt) {
+  propose();
+  hear(2, {});
+  node_.pass_ms(60);
+  EXPECT_EQ(node_.ports.take<Proposal>().at(0).to, 2U);
+}
+
+TEST_F(Voter, IsAGuardOnceItsEngineHoldsTheProposal) {
+  node_.ports.proposal_status = StoreStatus::kPending;
+  EXPECT_EQ(propose(), VoteCount{});
+  end_proposal_store(false);
+  node_.pass_ms(60);
+  EXPECT_EQ(said(), VoteCount{.guards = kProposer});
+  ASSERT_EQ(node_.ports.proposal_stores.size(), 2U);
+  end_proposal_store(true);
+  EXPECT_EQ(said(), (VoteCount{.guards = kThis | kProposer, .ayes = kThis}));
+  commit();
+  EXPECT_EQ(node_.ports.proposal_stores.back().record, "");
+}
+
+TEST_F(Voter, SaysNoOnceItsEngineHoldsThat) {
+  propose({.declined = kThird});
+  node_.ports.proposal_status = StoreStatus::kPending;
+  node_.pass_ms(60);
+  hear(2, {.guards = kProposer});
+  const VoteCount meanwhile = said();
+  EXPECT_EQ(meanwhile.noes | meanwhile.ayes, 0U);
+  end_proposal_store(true);
+  EXPECT_EQ(said().noes, kThis);
+}
+
+TEST_F(Voter, LeavesAWriteThatIsInTimeToItsCoordinator) {
+  propose();
+  hear(2, {.guards = kProposer, .ayes = kProposer});
+  EXPECT_TRUE(node_.ports.stores.empty());
+  node_.pass_ms(60);
+  EXPECT_EQ(node_.ports.stores.size(), 2U);
+}
+
+TEST_F(Voter, StoresAWriteThoughWhatItOnlyReadWasFlushedSince) {
+  const std::string old = node_.ports.records.add(some_state(node_));
+  entries_.front().record = old;
+  propose();
+  node_.install(CopyState::kWhole, /*flush_stamp=*/dot_.stamp - 1);
+  commit();
+  EXPECT_TRUE(node_.ports.held("a").never_written());
+  EXPECT_EQ(node_.ports.held("b").siblings.size(), 1U);
+  EXPECT_TRUE(is_idle());
+}
+
+TEST_F(Voter, StoresAllOfAProposal) {
+  const Stamp follows[] = {0, 9};
+  const Basis basis{1, {8, 7}};
+  Proposal given = proposal({.guards = 1, .declined = 2, .ayes = 3, .noes = 4});
+  given.rounds = {11, 12};
+  given.of_new = {0b110, 1};
+  given.follows = follows;
+  given.bases = {&basis, 1};
+  State record = record_of(given);
+  const auto kept = read_proposal(record);
+  const Proposal& read = kept->message();
+  EXPECT_EQ(std::tie(read.id, read.epoch, read.rounds, read.dot, read.durability, read.count),
+            std::tie(given.id, given.epoch, given.rounds, dot_, given.durability, given.count));
+  EXPECT_EQ(read.of_new.voters, 0b110U);
+  EXPECT_EQ(read.of_old.needed, 2);
+  EXPECT_TRUE(std::ranges::equal(read.voters, kVoters));
+  EXPECT_TRUE(std::ranges::equal(read.follows, follows));
+  EXPECT_EQ(read.bases[0].dot, basis.dot);
+  EXPECT_EQ(read.entries[1].key.key, "b");
+  EXPECT_EQ(read.entries[1].record, record_);
+  const std::string bytes(record.siblings.front().value.bytes());
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    record.siblings.front().value = Value::copied(bytes.substr(0, size));
+    EXPECT_EQ(read_proposal(record), nullptr) << size;
+  }
+}
+
+TEST(ProposalKeys, AreUsedAgain) {
+  const KeyPartitions partitions(16);
+  ProposalKeys keys;
+  keys.note_taken(KeyRef::proposal(3, partitions, 1));
+  const KeyRef first = keys.take(3, partitions);
+  EXPECT_EQ(first.hash, 0U);
+  EXPECT_EQ(keys.take(3, partitions).hash, 2U);
+  EXPECT_EQ(keys.take(4, partitions).hash, 0U);
+  keys.give_back(first);
+  EXPECT_EQ(keys.take(3, partitions).hash, 0U);
 }
 
 TEST_F(Voter, WithAFullDiskKeepsNothing) {
@@ -142,12 +261,53 @@ TEST_F(Voter, VotesOnce) {
 class RestartedVoter : public Voter {
  protected:
   RestartedVoter() : Voter({.quorum = {}, .has_run_before = true}) {}
+
+  void find_at_start(const VoteCount& count) {
+    node_.shard().count_existing(
+        KeyRef::proposal(kPartition, node_.shard().cluster().partitions(), 0),
+        record_of(proposal(count)), node_.now);
+  }
 };
 
 TEST_F(RestartedVoter, KeepsOutOfWhatItMayHaveVotedOn) {
   EXPECT_EQ(propose(), VoteCount{.guards = kProposer});
   hear(3, {.guards = kThird, .ayes = kThird});
   EXPECT_TRUE(node_.ports.stores.empty());
+}
+
+TEST_F(RestartedVoter, GuardsWhatItHadStored) {
+  find_at_start({.guards = kThis});
+  look_later();
+  node_.pass_ms(100);
+  EXPECT_FALSE(has_answered_look());
+  hear(3, {.guards = kThird, .ayes = kThird});
+  EXPECT_EQ(node_.ports.stores.size(), 2U);
+  EXPECT_TRUE(has_answered_look());
+}
+
+TEST_F(RestartedVoter, NeverSaysNoAsItMayHaveSaidAye) {
+  find_at_start({.guards = kThis});
+  hear(3, {.declined = kThird});
+  node_.pass_ms(200);
+  EXPECT_EQ(said(), (VoteCount{.guards = kThis, .declined = kThird}));
+}
+
+TEST_F(RestartedVoter, StandsByItsNo) {
+  find_at_start({.guards = kThis, .noes = kThis});
+  node_.pass_ms(10);
+  hear(3, {.guards = kThird});
+  EXPECT_EQ(said().ayes, 0U);
+}
+
+TEST_F(RestartedVoter, TellsThatItHoldsTheWrite) {
+  node_.ports.hold("a", register_state(dot_, "1"));
+  node_.ports.hold("b", register_state(dot_, "1"));
+  EXPECT_EQ(propose().decision, Decision::kCommit);
+}
+
+TEST_F(RestartedVoter, TakesAPartOfTheWriteForNoProof) {
+  node_.ports.hold("a", register_state(dot_, "1"));
+  EXPECT_EQ(propose().decision, Decision::kOpen);
 }
 
 }  // namespace

@@ -1,0 +1,57 @@
+"""A machine's wall clock is set while its node runs."""
+
+import glob
+import pathlib
+import tempfile
+import time
+import unittest
+
+import redis
+from harness.cluster import Cluster
+from harness.wait import wait_until
+
+HOUR_S = 3600
+
+
+class ClocksTest(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory(prefix="kindred-clock-")
+        self.addCleanup(folder.cleanup)
+        self.setting = pathlib.Path(folder.name) / "offset"
+        self.set_clock(0)
+        self.cluster = Cluster(3, {"storage-engine": "memory"})
+        self.addCleanup(self.cluster.destroy)
+        [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}", "FAKETIME_NO_CACHE=1",
+                                             "FAKETIME_DONT_FAKE_MONOTONIC=1",
+                                             f"FAKETIME_TIMESTAMP_FILE={self.setting}"]
+        self.cluster.start()
+        self.clients = [redis.Redis(port=port) for port in self.cluster.ports]
+
+    def set_clock(self, ahead_s):
+        """Of the first node."""
+        aside = self.setting.with_suffix(".new")
+        aside.write_text(f"{ahead_s:+d}\n")
+        aside.replace(self.setting)
+
+    def test_locks_and_lifetimes_stay_as_they_are(self):
+        first = self.clients[0]
+        locks = [f"lock:{number}" for number in range(30)]  # some are served by each node
+        for lock in locks:
+            self.assertTrue(self.clients[1].set(lock, "mine", nx=True, ex=600))
+
+        for ahead_s in (HOUR_S, -HOUR_S, 0):
+            self.set_clock(ahead_s)
+
+            def has_noticed():
+                self.assertEqual([lock for lock in locks if first.set(lock, "yours", nx=True, ex=600)], [])
+                self.assertAlmostEqual(first.time()[0], time.time(), delta=30)
+                return abs(first.info("kindred")["clock_offset_ms"] + ahead_s * 1000) < 1000
+
+            wait_until(has_noticed, 30, "the node has noticed that its clock was set")
+        self.assertEqual(first.mget(locks), [b"mine"] * len(locks))
+        self.assertIn("ms off the median", self.cluster.nodes[0].log())
+
+
+if __name__ == "__main__":
+    unittest.main()
