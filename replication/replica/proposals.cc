@@ -217,8 +217,8 @@ void Proposals::answer_ended(NodeId to, Votes votes) {
   core_.ports.send(to, votes);
 }
 
-/// While its engine is at work a voter does not answer: the others must not think it has no more to
-/// say.
+/// Roll calls count answers alone, and a voter that has something left to store gives none: the
+/// others must not give up while it may still turn the vote.
 void Proposals::take_in(Open& proposal, NodeId from, const VoteCount& count, bool is_asked,
                         Now now) {
   const VoteCount before = proposal.count;
@@ -227,11 +227,11 @@ void Proposals::take_in(Open& proposal, NodeId from, const VoteCount& count, boo
     proposal.forgetful |= sender;
   } else {
     proposal.forgetful &= ~sender;
-    proposal.of_quorum.heard |= sender;
-    proposal.of_all.heard |= sender;
+    proposal.of_quorum.heard |= is_asked ? 0 : sender;
+    proposal.of_all.heard |= is_asked ? 0 : sender;
   }
   join(proposal.count, count);
-  go_on(proposal, before, is_asked && proposal.storing == 0 ? from : 0, now);
+  go_on(proposal, before, is_asked && proposal.unstored == VoteCount{} ? from : 0, now);
 }
 
 /// A guard's no counts once it is stored, so that after a start it knows whether it may say aye.

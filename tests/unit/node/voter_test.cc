@@ -160,6 +160,22 @@ TEST_F(Voter, IsAGuardOnceItsEngineHoldsTheProposal) {
   EXPECT_EQ(node_.ports.proposal_stores.back().record, "");
 }
 
+TEST_F(Voter, AnswersNoRollCallWhileItMayStillBecomeAGuard) {
+  node_.ports.proposal_status = StoreStatus::kFailed;
+  EXPECT_EQ(propose(), VoteCount{});
+  EXPECT_EQ(propose(), VoteCount{});
+}
+
+TEST_F(Voter, TakesNoQuestionForAnAnswer) {
+  propose();
+  for (int i = 0; i < 100; ++i) {
+    node_.shard().receive(3, proposal({}), node_.now);
+    hear(2, {.guards = kThis});
+    node_.pass_ms(100);
+  }
+  EXPECT_FALSE(is_idle());
+}
+
 TEST_F(Voter, SaysNoOnceItsEngineHoldsThat) {
   propose({.declined = kThird});
   node_.ports.proposal_status = StoreStatus::kPending;
