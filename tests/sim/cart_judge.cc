@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/types/elements.h"
+#include "tests/sim/oracle.h"
 
 namespace kindred::sim {
 
@@ -32,6 +33,18 @@ bool CartJudge::is_cancelled(const Ended& end, const Added& add) const {
   });
 }
 
+/// Stamps run ahead of the clock after a start. An end moves up to its own, and to those of
+/// elements that were added before its time (docs/design/types.md).
+uint64_t CartJudge::latest_ms(const Ended& end) const {
+  uint64_t moved_ms = std::max(end.end_ms, end.stamp_ms);
+  for (const auto& [field, add] : adds_) {
+    if (true_ms(add.call.began_us) <= end.end_ms) {
+      moved_ms = std::max(moved_ms, add.at_ms);
+    }
+  }
+  return moved_ms;
+}
+
 /// Something may have taken an element whose client was told that it is there.
 bool CartJudge::may_have_gone(const std::string& field, const Added& add) const {
   const bool was_removed =
@@ -41,7 +54,7 @@ bool CartJudge::may_have_gone(const std::string& field, const Added& add) const 
       });
   return was_removed || std::any_of(ends_.begin(), ends_.end(), [&](const Ended& end) {
            return end.was_applied && end.end_ms != 0 && end.end_ms <= now_ms_ &&
-                  add.at_ms <= end.end_ms + unsure_ms_ && !is_cancelled(end, add);
+                  add.at_ms <= latest_ms(end) + unsure_ms_ && !is_cancelled(end, add);
          });
 }
 

@@ -30,6 +30,7 @@ class CartJudge {
     Call call;
     uint64_t end_ms = 0;  // by the cluster clock; 0: PERSIST
     bool was_applied = false;
+    uint64_t stamp_ms = 0;  // of its dot; 0: unknown
   };
 
   void added(const std::string& field, Added add) { adds_.emplace(field, std::move(add)); }
@@ -43,6 +44,7 @@ class CartJudge {
   [[nodiscard]] std::string check(bool is_sloppy, uint64_t error_ms);
 
  private:
+  uint64_t latest_ms(const Ended& end) const;
   bool may_have_gone(const std::string& field, const Added& add) const;
   bool must_have_gone(const std::string& field, const Added& add, bool is_sloppy) const;
   bool was_ended(const Added& add) const;

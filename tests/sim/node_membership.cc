@@ -297,8 +297,8 @@ void SimNode::take_inventory(uint8_t index) {
   Shard& shard = shards_[index]->shard();
   std::vector<uint32_t> places(disk_.size());
   std::iota(places.begin(), places.end(), 0);
-  std::ranges::stable_partition(
-      places, [this](uint32_t place) { return disk_.target_of(place) != kProposals; });
+  std::stable_partition(places.begin(), places.end(),
+                        [this](uint32_t place) { return disk_.target_of(place) != kProposals; });
   for (const uint32_t i : places) {
     const KeyRef key = shards_[index]->key_at(i);
     State state;
