@@ -46,6 +46,13 @@ def pairs_page(reply):
     return (kind, [content[0], in_order_by_pairs(content[1])])
 
 
+def without_near_end(words):
+    """The servers get a command at different times, so no key may expire during a run."""
+    if words[0] in (b"EXPIRE", b"PEXPIRE") and len(words) > 2 and words[2].isdigit() and 0 < int(words[2]) < FAR_MS:
+        return [*words[:2], b"%d" % FAR_MS, *words[3:]]
+    return words
+
+
 class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, HyperLogLogCommands):
     """Gives (words, how to compare) one after the other."""
 
@@ -56,7 +63,7 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def next(self):
         words, compared = self._random.choice(self._makers)()
         if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and words[1] not in EVEN_KEYS:
-            return self._spoil(words), lambda reply: some_error(compared(reply))
+            return without_near_end(self._spoil(words)), lambda reply: some_error(compared(reply))
         return words, compared
 
     def _spoil(self, words):
