@@ -48,13 +48,9 @@ std::optional<ListEnd> list_end_argument(Call& call, size_t index) {
 }
 
 MoveElement::Steps MoveElement::steps() const {
-  Steps steps = {Step{1, request_at(What::kListEnd, from_), Link::kTakeElement},
-                 Step{2, push_at(to_), Link::kPushElement},
-                 Step{1, request_at(What::kPop, from_), Link::kIfSo}};
-  if (is_one_list()) {
-    std::swap(steps[1], steps[2]);
-  }
-  return steps;
+  return {Step{1, request_at(What::kListEnd, from_), Link::kTakeElement},
+          Step{2, push_at(to_), Link::kPushElement},
+          Step{1, request_at(What::kPop, from_), Link::kIfSo}};
 }
 
 bool MoveElement::record_stages(Call& call) {
@@ -73,7 +69,7 @@ void MoveElement::tell_stages(Call& call) {
     const KeyRef key = operation(call, OpKind::kModify, step.key).key;
     outcomes.push_back(call.transaction_answer(request_operation(key, step.request, &bytes_[0])));
   }
-  tell(call, *outcomes[0], *outcomes[is_one_list() ? 2 : 1]);
+  tell(call, *outcomes[0], *outcomes[1]);
 }
 
 bool MoveElement::is_refused(Call& call, std::span<const Outcome> outcomes) {
@@ -149,7 +145,7 @@ void MoveElement::run_together(Call& call) {
       action.operation.key = answered.session().key(done.keys[action.key].ref.key);
       answered.hub().publish_action(answered.spec(), action.operation, told[i]);
     }
-    tell(answered, told[0], told[is_one_list() ? 2 : 1]);
+    tell(answered, told[0], told[1]);
   });
 }
 

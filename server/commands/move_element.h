@@ -41,10 +41,8 @@ class MoveElement : public Stages {
     TransactionProgram::Link link;
   };
   using Steps = std::array<Step, 3>;
-  /// To look, to push and to take, done together. Within one list it is taken first: that may be
-  /// full.
+  /// Look, push, take. So a list that is rotated is never empty, and keeps its lifetime.
   Steps steps() const;
-  bool is_one_list() const { return arg(1) == arg(2); }
 
   bool record_stages(Call& call) override;
   void tell_stages(Call& call) override;

@@ -27,6 +27,14 @@ class ListsTest(unittest.TestCase):
         wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred"), 30,
                    f"{node.name} sees {count} members up")
 
+    def test_a_list_that_is_rotated_keeps_its_lifetime(self):
+        client = self.client(self.start(1, {"storage-engine": "memory"}).nodes[0])
+        client.rpush("ring", "only")
+        client.expire("ring", 600)
+        self.assertEqual(client.rpoplpush("ring", "ring"), "only")
+        self.assertEqual(client.pipeline().lmove("ring", "ring", "LEFT", "LEFT").llen("ring").execute(), ["only", 1])
+        self.assertGreater(client.ttl("ring"), 0)
+
     def keys_of_two_partitions(self, client):
         """Two lists that can't be changed together."""
         slots = {key: client.execute_command("CLUSTER", "KEYSLOT", key) for key in ("from", "to", "else")}
