@@ -35,6 +35,7 @@ NO_BUSY = "a slow script is only in the way of its own keys' partition"
 NO_MAXMEMORY = "there is no maxmemory to set"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
+SERVED_LATER = "who waits is served a moment after the push is answered"
 HUNDREDS = "~ trims whole hundreds"
 BUFFERS = "buffers of connections are kept and told in another way"
 EXPLAINED = {
@@ -42,7 +43,8 @@ EXPLAINED = {
     "unit/keyspace": {"Regression for pattern matching very long nested loops":
                           "Redis gives up on the pattern, here it finds what it should"},
     "unit/type/hash": {"Hash ziplist of various": "fails on Redis too: it sets how hashes are laid out"},
-    "unit/type/list": {"Circular BRPOPLPUSH": "who waits is served a moment after the push is answered"},
+    "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER,
+                       "PUSH resulting from BRPOPLPUSH affect WATCH": SERVED_LATER},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
     "unit/hyperloglog": {"PFADD / PFCOUNT cache invalidation": "PFCOUNT only reads, and keeps no count in the payload"},
