@@ -27,6 +27,11 @@ Fill::PartitionFill* Fill::find(uint16_t partition) {
   return place == fills_.end() ? nullptr : &place->second;
 }
 
+Fill::PartitionFill* Fill::find(Origin origin) {
+  PartitionFill* fill = find(origin.partition);
+  return fill != nullptr && fill->number == origin.fill ? fill : nullptr;
+}
+
 const Fill::Progress* Fill::progress(uint16_t partition) const {
   auto place = fills_.find(partition);
   return place == fills_.end() ? nullptr : &place->second.progress;
@@ -172,6 +177,7 @@ void Fill::find_filling(Now now) {
 
 void Fill::start(uint16_t partition, Now) {
   PartitionFill fill;
+  fill.number = ++fills_begun_;
   fill.actor = core_.copies.at(partition).actor;
   fill.epoch = core_.epoch(partition);
   fills_.emplace(partition, std::move(fill));
@@ -298,7 +304,7 @@ void Fill::merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry
   }
   const uint64_t id = next_id();
   WaitingLoad& load = loads_[id];
-  load.partition = partition;
+  load.origin = {partition, fill.number};
   load.key.assign(entry.key.key);
   load.ref = entry.key;
   load.ref.key = load.key;
@@ -336,7 +342,7 @@ void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const St
   if (status == StoreStatus::kFailed) {
     fill.failed = true;
   } else if (status == StoreStatus::kPending) {
-    stores_[id] = key.partition;
+    stores_[id] = {key.partition, fill.number};
     ++fill.stores_waiting;
   }
 }
@@ -346,18 +352,18 @@ void Fill::on_stored(uint64_t id, bool ok, Now now) {
   if (place == stores_.end()) {
     return;
   }
-  const uint16_t partition = place->second;
+  const Origin origin = place->second;
   stores_.erase(place);
   if (!ok) {
-    core_.end_actor(partition);
+    core_.end_actor(origin.partition);
   }
-  PartitionFill* fill = find(partition);
+  PartitionFill* fill = find(origin);
   if (fill == nullptr) {
     return;
   }
   fill->failed = fill->failed || !ok;
   if (--fill->stores_waiting == 0) {
-    page_done(partition, *fill, now);
+    page_done(origin.partition, *fill, now);
   }
 }
 
@@ -368,7 +374,7 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   }
   const WaitingLoad load = std::move(place->second);
   loads_.erase(place);
-  PartitionFill* fill = find(load.partition);
+  PartitionFill* fill = find(load.origin);
   if (fill == nullptr) {
     return;
   }
@@ -377,7 +383,7 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   if (status == LoadStatus::kLoaded) {
     State held = state;
     core_.filter(key, held);
-    merge_into(load.partition, *fill, key, held, load.record, now);
+    merge_into(load.origin.partition, *fill, key, held, load.record, now);
   } else {
     fill->failed = true;
     if (status == LoadStatus::kCorrupt) {
@@ -385,7 +391,7 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
     }
   }
   if (--fill->stores_waiting == 0) {
-    page_done(load.partition, *fill, now);
+    page_done(load.origin.partition, *fill, now);
   }
 }
 

@@ -41,6 +41,7 @@ class Fill {
  private:
   /// One page under way from one source.
   struct PartitionFill {
+    uint64_t number = 0;  // a later fill of the partition has another
     boost::container::flat_set<NodeId> merged;  // sources read to their end, whole all along
     std::map<NodeId, uint64_t> merged_filling;  // those that were not: asked again from then
     Epoch epoch = 0;                            // under which they were read
@@ -57,8 +58,13 @@ class Fill {
     Round page_clean = 0;     // what the page being merged is clean for
     Round clean = ~Round{0};  // what all pages merged were clean for
   };
-  struct WaitingLoad {
+  /// Whose a load or a store is. It may outlive that fill, where the partition leaves meanwhile.
+  struct Origin {
     uint16_t partition = 0;
+    uint64_t fill = 0;  // its number
+  };
+  struct WaitingLoad {
+    Origin origin;
     std::string key;
     KeyRef ref;
     std::string record;
@@ -83,12 +89,14 @@ class Fill {
   void rewind(PartitionFill& fill);
   uint64_t next_id();
   PartitionFill* find(uint16_t partition);
+  PartitionFill* find(Origin origin);
 
   ShardCore& core_;
   std::map<uint16_t, PartitionFill> fills_;
-  std::map<uint64_t, uint16_t> stores_;  // token -> partition
+  std::map<uint64_t, Origin> stores_;  // by token
   std::map<uint64_t, WaitingLoad> loads_;
   uint64_t counter_;  // of ids, from a number that no earlier run began with
+  uint64_t fills_begun_ = 0;
   bool pending_scan_ = true;
 };
 

@@ -281,7 +281,7 @@ class MovingTest(unittest.TestCase):
         whole = file.read_bytes()
         place = f"127.0.0.1:{self.port}"
         for damaged, why in ((whole[:len(whole) // 2], f"the file ends too early, at byte {len(whole) // 2}"),
-                             (whole[:-20] + b"~" + whole[-19:], "damaged|no length|too early")):
+                             (whole[:-20] + bytes([whole[-20] ^ 1]) + whole[-19:], "damaged|no length|too early")):
             file.write_bytes(damaged)
             code, _, said = self.transfer("import", file, place)
             self.assertEqual(code, 1)

@@ -79,8 +79,12 @@ bool CartJudge::was_ended(const Added& add) const {
   });
 }
 
-std::string CartJudge::check(bool is_sloppy, uint64_t error_ms) {
-  unsure_ms_ = kBelowDotMs + error_ms;
+std::string CartJudge::check(bool is_sloppy, Oracle& oracle) {
+  unsure_ms_ = kBelowDotMs + oracle.clock_error_ms_max();
+  // Only now: a node that was halted may take a request long after its client has given up.
+  for (Ended& end : ends_) {
+    end.end_ms = oracle.write(end.call.write).expire_at_ms;
+  }
   for (const std::string& field : left_) {
     const auto add = adds_.find(field);
     if (add == adds_.end()) {

@@ -11,6 +11,8 @@
 
 namespace kindred::sim {
 
+class Oracle;
+
 /// Judges what is left of one cart: a hash to which clients add, each field once, from which they
 /// remove, and which is deleted and given an end as a whole.
 class CartJudge {
@@ -28,7 +30,7 @@ class CartJudge {
   };
   struct Ended {
     Call call;
-    uint64_t end_ms = 0;  // by the cluster clock; 0: PERSIST
+    uint64_t end_ms = 0;  // by the cluster clock; 0: PERSIST. Set by check()
     bool was_applied = false;
     uint64_t stamp_ms = 0;  // of its dot; 0: unknown
   };
@@ -40,8 +42,7 @@ class CartJudge {
   /// What all copies hold at the end.
   void found(const State& state, uint8_t type, uint64_t now_ms);
   /// What is wrong, for people; empty: nothing. `is_sloppy`: a request may have missed copies.
-  /// `error_ms`: how far clocks may be off each other.
-  [[nodiscard]] std::string check(bool is_sloppy, uint64_t error_ms);
+  [[nodiscard]] std::string check(bool is_sloppy, Oracle& oracle);
 
  private:
   uint64_t latest_ms(const Ended& end) const;

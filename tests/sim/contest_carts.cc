@@ -82,10 +82,8 @@ class CartClient final : public ContestClient {
     request.lives_ms = lives_ms;
     request_on(
         contest, std::move(request),
-        [this, contest, lives_ms](const Call& call, const Reply& reply) {
-          const uint64_t end_ms =
-              lives_ms == 0 ? 0 : cluster_.oracle().write(call.write).expire_at_ms;
-          judge_.cart(contest).ended({call, end_ms, !call.is_known() || reply.outcome.applied,
+        [this, contest](const Call& call, const Reply& reply) {
+          judge_.cart(contest).ended({call, 0, !call.is_known() || reply.outcome.applied,
                                       stamp_unix_ms(reply.outcome.dot.stamp)});
         });
   }

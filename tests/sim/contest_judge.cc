@@ -243,7 +243,7 @@ std::string ContestJudge::flaw_in(size_t contest) {
   const Plan& plan = cluster_.plan();
   const uint64_t error_ms = cluster_.oracle().clock_error_ms_max();
   if (plan.contests[contest].kind == Contest::Kind::kCart) {
-    return books_[contest].cart.check(plan.quorum.is_sloppy, error_ms);
+    return books_[contest].cart.check(plan.quorum.is_sloppy, cluster_.oracle());
   }
   const bool is_sure = plan.is_strict(plan.contests[contest].first_key) && !plan.quorum.is_sloppy;
   const bool has_order =
