@@ -143,10 +143,10 @@ ModifyBatches::Computed ModifyBatches::compute_transaction(Batch& batch,
   static_cast<void>(decode_program(request.operation.value.bytes(), &program));  // it was, in add()
   const bool names_versions =
       std::ranges::any_of(program.actions, is_of_versions, &TransactionProgram::Action::operation);
-  const auto versions =
-      names_versions ? std::make_unique<VersionActions>(
-                           Dot{batch.dot.stamp - batch.gap, batch.dot.actor}, time, core_.ports)
-                     : nullptr;
+  const auto versions = names_versions ? std::make_unique<VersionActions>(
+                                             Dot{batch.dot.stamp - batch.gap, batch.dot.actor},
+                                             time, resolve_by(core_.ports))
+                                       : nullptr;
   std::deque<Resolution> seen;  // they don't move
   std::vector<TransactionInput> inputs;
   for (size_t i = 0; i < states.size(); ++i) {

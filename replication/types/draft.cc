@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kDraftBytesMax = size_t{16} << 20;
 constexpr size_t kDraftStepsMax = 10'000;
+constexpr ActorId kMadeUpActor = 1;
 
 bool changes_its_key(const Draft::Step& step) {
   return step.expected == true && step.operation.kind != OpKind::kRead;
@@ -23,10 +24,15 @@ void Draft::begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes
   // A lock is free only once its time is over by every node's clock.
   time_ = MutationTime(now_ms, now_ms - std::min<uint64_t>(now_ms, 2ULL * clock_error_ms));
   limits_.value_bytes_max = value_bytes_max;
-  keys_.clear();
   workspaces_.clear();
+  versions_.reset();
+  keys_.clear();
   steps_.clear();
   command_begin_ = bytes_ = 0;
+}
+
+void Draft::allow_versions(Resolve resolve) {
+  versions_.emplace(Dot{stamp_at_ms(time_.now_ms), kMadeUpActor}, time_, std::move(resolve));
 }
 
 size_t Draft::place_of(std::string_view name) const {
@@ -40,7 +46,7 @@ size_t Draft::first_place() const {
   return last == steps_.rend() ? 0 : last->key;
 }
 
-void Draft::add(const KeyRef& key, const Outcome& read, uint64_t ttl_ms) {
+void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace) {
   Key& added = keys_.emplace_back();
   added.name = key.key;
   added.ref = key;
@@ -56,14 +62,34 @@ void Draft::add(const KeyRef& key, const Outcome& read, uint64_t ttl_ms) {
     resolved.value = read.value;
     old = &resolved;
   }
-  workspaces_.emplace_back(state, old, time_, ttl_ms);
+  workspaces_.emplace_back(state, old, time_, keyspace == nullptr ? 0 : keyspace->ttl_ms);
+  if (versions_) {
+    versions_->add_key(added.ref,
+                       keyspace == nullptr ? nullptr : &added.keyspace.emplace(*keyspace), state);
+    versions_->pass(state.highest_stamp());
+  }
+}
+
+Outcome Draft::run_on_versions(const Step& step) {
+  versions_->pass(step.operation.context.highest_stamp());
+  const bool had_siblings = std::exchange(keys_[step.key].has_siblings, true);
+  Outcome outcome = versions_->run(step.key, write_of(workspaces_[step.key], had_siblings),
+                                   step.operation, limits_);
+  workspaces_[step.key] = versions_->workspace(step.key);
+  return outcome;
 }
 
 Outcome Draft::run(Step step) {
   Step& noted = steps_.emplace_back(std::move(step));
   noted.operation.key = keys_[noted.key].ref;
   noted.operation.value.own();
-  Outcome outcome = runner_.run(noted);
+  Outcome outcome;
+  if (versions_ && is_of_versions(noted.operation)) {
+    outcome = run_on_versions(noted);
+  } else {
+    outcome = runner_.run(noted);
+    keys_[noted.key].has_siblings &= keeps_siblings(noted.operation, outcome);
+  }
   noted.expected = outcome.code == OutcomeCode::kOk && outcome.applied;
   outcome.value.own();
   outcome.state.own();
@@ -74,7 +100,9 @@ bool Draft::end_command() {
   const auto begin = steps_.begin() + static_cast<std::ptrdiff_t>(command_begin_);
   const bool has_changed = std::any_of(begin, steps_.end(), changes_its_key);
   const auto is_needless = [has_changed](const Step& step) {
-    return !has_changed || (step.link == TransactionProgram::Link::kNone && !changes_its_key(step));
+    const bool stands_alone = step.link == TransactionProgram::Link::kNone;
+    return (!has_changed || (stands_alone && !changes_its_key(step))) &&
+           !is_of_versions(step.operation);
   };
   steps_.erase(std::remove_if(begin, steps_.end(), is_needless), steps_.end());
   for (; command_begin_ < steps_.size(); ++command_begin_) {

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -9,6 +10,7 @@
 
 #include "replication/types/action_runner.h"
 #include "replication/types/transaction.h"
+#include "replication/types/version_actions.h"
 #include "replication/types/workspace.h"
 
 namespace kindred {
@@ -26,9 +28,12 @@ class Draft {
 
   /// Knows no key any more, and nothing was written.
   void begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes_max);
-  /// What a read with kWantState and kWantResolved found, which holds its own bytes. `ttl_ms`: as
-  /// for a Workspace.
-  void add(const KeyRef& key, const Outcome& read, uint64_t ttl_ms);
+  /// Steps may be on versions (is_of_versions()), until the next begin(). Before any add(). Their
+  /// outcomes tell made-up dots, so all of them are kept: the owner tells the true ones.
+  void allow_versions(Resolve resolve);
+  /// What a read with kWantState and kWantResolved found, which holds its own bytes. `keyspace` may
+  /// be null.
+  void add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace);
   size_t size() const { return keys_.size(); }
   /// size() where it is not known.
   size_t place_of(std::string_view name) const;
@@ -57,8 +62,11 @@ class Draft {
     std::string name;
     KeyRef ref;
     uint64_t witness = 0;
+    bool has_siblings = true;          // no step has replaced them
+    std::optional<Keyspace> keyspace;  // for versions_
   };
 
+  Outcome run_on_versions(const Step& step);
   size_t first_place() const;
   std::string program() const;
 
@@ -67,6 +75,7 @@ class Draft {
   std::vector<Workspace> workspaces_;
   MutationLimits limits_;
   ActionRunner runner_{workspaces_, limits_};
+  std::optional<VersionActions> versions_;
   std::vector<Step> steps_;
   size_t command_begin_ = 0;
   size_t bytes_ = 0;

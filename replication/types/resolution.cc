@@ -12,7 +12,7 @@
 namespace kindred {
 
 Resolution::Resolution(const State& state, const Keyspace* keyspace, const KeyRef& key,
-                       uint64_t now_ms, ShardPorts& ports)
+                       uint64_t now_ms, const Resolve& by)
     : shown_(winner(state, now_ms)), living_(shown_ == nullptr ? 0 : 1) {
   if (const auto collection = collection_of(state, now_ms); collection) {
     made_ = *collection;
@@ -27,12 +27,12 @@ Resolution::Resolution(const State& state, const Keyspace* keyspace, const KeyRe
       std::count_if(state.siblings.begin(), state.siblings.end(),
                     [&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); }));
   if (living_ > 1 && keyspace != nullptr && keyspace->resolver != kResolverLww) {
-    resolve(state, *keyspace, key, now_ms, ports);
+    resolve(state, *keyspace, key, now_ms, by);
   }
 }
 
 void Resolution::resolve(const State& state, const Keyspace& keyspace, const KeyRef& key,
-                         uint64_t now_ms, ShardPorts& ports) {
+                         uint64_t now_ms, const Resolve& by) {
   std::vector<std::string_view> values;
   bool are_strings = true;
   uint64_t expire_at_ms = 1;
@@ -53,7 +53,7 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
   }
   std::string resolved;
   if (!are_strings || keyspace.resolver == kResolverSiblings ||
-      !ports.resolve(keyspace.resolver, key, values, &resolved)) {
+      !by(keyspace.resolver, key, values, &resolved)) {
     is_open_ = true;
     return;
   }

@@ -2,6 +2,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
 
 #include "replication/causal/state.h"
 #include "replication/keyspace/keyspace.h"
@@ -10,13 +14,27 @@
 
 namespace kindred {
 
+/// As ShardPorts::resolve().
+using Resolve =
+    std::function<bool(std::string_view resolver, const KeyRef& key,
+                       std::span<const std::string_view> values, std::string* resolved)>;
+
+/// By a ShardPorts, or whatever has its resolve(). That outlives the result.
+template <typename Resolvers>
+Resolve resolve_by(Resolvers& resolvers) {
+  return [&resolvers](auto&&... arguments) { return resolvers.resolve(arguments...); };
+}
+
 /// The one value that a client is shown of a key's state: a string by its keyspace's resolver, or
 /// a collection as one version (collection_of()). Lives no longer than the state.
 class Resolution {
  public:
   /// `keyspace` may be null.
   Resolution(const State& state, const Keyspace* keyspace, const KeyRef& key, uint64_t now_ms,
-             ShardPorts& ports);
+             const Resolve& by);
+  Resolution(const State& state, const Keyspace* keyspace, const KeyRef& key, uint64_t now_ms,
+             ShardPorts& ports)
+      : Resolution(state, keyspace, key, now_ms, resolve_by(ports)) {}
   Resolution(const Resolution&) = delete;
   Resolution& operator=(const Resolution&) = delete;
 
@@ -35,7 +53,7 @@ class Resolution {
 
  private:
   void resolve(const State& state, const Keyspace& keyspace, const KeyRef& key, uint64_t now_ms,
-               ShardPorts& ports);
+               const Resolve& by);
 
   const Sibling* shown_ = nullptr;
   Sibling made_;

@@ -69,13 +69,6 @@ bool fits(Link link, const Operation& operation) {
   }
 }
 
-/// Whether versions beside the one that is shown outlive the action.
-bool keeps_siblings(const TransactionProgram::Action& action) {
-  return action.operation.kind == OpKind::kRead ||
-         action.operation.modification == Modification::kExpire ||
-         action.operation.modification == Modification::kPersist;
-}
-
 void put_outcome(std::string* out, const Outcome& outcome) {
   const Sibling* found = outcome.state.siblings.empty() ? nullptr : &outcome.state.siblings.front();
   put(out, static_cast<uint8_t>(outcome.code));
@@ -168,7 +161,7 @@ class ProgramRun {
         return false;
       }
       put_outcome(&outcomes_, outcome);
-      key.has_siblings = key.has_siblings && (keeps_siblings(action) || !outcome.applied);
+      key.has_siblings = key.has_siblings && keeps_siblings(action.operation, outcome);
       copied_ += copied_bytes(action, workspaces_[action.key]);
     }
     whole->has_value = copied_ > TransactionProgram::kCopiedBytesMax;
@@ -203,10 +196,7 @@ class ProgramRun {
   }
 
   Mutation take_write(size_t key) {
-    Mutation write = workspaces_[key].result();
-    if (write.effect == Mutation::Effect::kRegister && keys_[key].has_siblings) {
-      write.effect = Mutation::Effect::kKeepSiblings;
-    }
+    Mutation write = write_of(workspaces_[key], keys_[key].has_siblings);
     const uint64_t end_ms = workspaces_[key].end_moved_ms();
     if (end_ms != 0 && (end_moved_ms_ == 0 || end_ms < end_moved_ms_)) {
       end_moved_ms_ = end_ms;

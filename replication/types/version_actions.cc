@@ -14,6 +14,20 @@ bool is_of_versions(const Operation& action) {
                      (action.kind == OpKind::kRead && action.has_flag(op_flag::kWantState));
 }
 
+bool keeps_siblings(const Operation& action, const Outcome& outcome) {
+  return !outcome.applied || action.kind == OpKind::kRead ||
+         action.modification == Modification::kExpire ||
+         action.modification == Modification::kPersist;
+}
+
+Mutation write_of(Workspace& workspace, bool has_siblings) {
+  Mutation write = workspace.result();
+  if (write.effect == Mutation::Effect::kRegister && has_siblings) {
+    write.effect = Mutation::Effect::kKeepSiblings;
+  }
+  return write;
+}
+
 void put_context(std::string* out, const ClientContext& context) {
   put(out, context.floor);
   put(out, static_cast<uint32_t>(context.covered.vector().size()));
@@ -132,7 +146,7 @@ Outcome VersionActions::put_version(Key& key, const Operation& action,
 Workspace VersionActions::workspace(size_t key) {
   Key& own = keys_[key];
   own.resolution =
-      &resolutions_.emplace_back(own.state, own.keyspace, own.ref, time_.now_ms, ports_);
+      &resolutions_.emplace_back(own.state, own.keyspace, own.ref, time_.now_ms, resolve_);
   return {own.state, own.resolution->shown_or_expired(own.state), time_, own.ttl_ms()};
 }
 

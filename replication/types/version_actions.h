@@ -1,7 +1,9 @@
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "replication/types/packing.h"
@@ -12,6 +14,11 @@ namespace kindred {
 
 /// Whether it is DGET, DPUT or DDEL, of a key or of a field.
 [[nodiscard]] bool is_of_versions(const Operation& action);
+
+/// Whether versions beside the one that is shown outlive an action, which is none on versions.
+[[nodiscard]] bool keeps_siblings(const Operation& action, const Outcome& outcome);
+/// Workspace::result(). `has_siblings`: all its actions have kept them.
+[[nodiscard]] Mutation write_of(Workspace& workspace, bool has_siblings);
 
 /// Contexts and states as programs and their outcomes carry them. What is taken holds its own
 /// bytes; the taker tells whether it was whole.
@@ -25,9 +32,15 @@ void put_state(std::string* out, const State& state);
 /// transaction's stamps upwards.
 class VersionActions {
  public:
-  /// `lowest`: the first dot to give. `ports` outlives this.
-  VersionActions(const Dot& lowest, const MutationTime& time, ShardPorts& ports)
-      : last_{lowest.stamp - 1, lowest.actor}, lowest_(lowest.stamp), time_(time), ports_(ports) {}
+  /// `lowest`: the first dot to give.
+  VersionActions(const Dot& lowest, const MutationTime& time, Resolve resolve)
+      : last_{lowest.stamp - 1, lowest.actor},
+        lowest_(lowest.stamp),
+        time_(time),
+        resolve_(std::move(resolve)) {}
+
+  /// The next dots lie above it. For a draft, whose dots nobody has agreed to.
+  void pass(Stamp stamp) { last_.stamp = std::max(last_.stamp, stamp); }
 
   /// The program's keys in their order, with all that was read. `keyspace` may be null.
   void add_key(const KeyRef& ref, const Keyspace* keyspace, const State& state);
@@ -66,7 +79,7 @@ class VersionActions {
   Stamp lowest_;
   Stamp to_pass_ = 0;
   MutationTime time_;
-  ShardPorts& ports_;
+  Resolve resolve_;
 };
 
 }  // namespace kindred

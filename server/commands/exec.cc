@@ -1,8 +1,9 @@
 // EXEC. A queue on keys of one partition runs as one: isolated, and all of it is written or
 // nothing. After WATCH there is no other way. Any other queue is sent like a pipeline
 // (session_transaction.cc).
+#include "server/commands/exec.h"
+
 #include <algorithm>
-#include <deque>
 #include <memory>
 #include <set>
 #include <string>
@@ -31,36 +32,19 @@ constexpr std::string_view kSeveralDatabases =
 constexpr std::string_view kSeveralLayers =
     "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
     "one partition; keys of a keyspace with an n of its own share none with others";
+constexpr std::string_view kNotAsOne =
+    "EXECABORT Transaction discarded: after WATCH it must run as one, but it names keys of another "
+    "partition or database as it runs, is too large, or has HELLO or SCRIPT FLUSH";
 
 /// Larger queues run as one only after WATCH: one message carries them, and one step runs them.
 constexpr size_t kBytesAsOneMax = size_t{16} << 20;
 constexpr size_t kCommandsAsOneMax = 4096;
-/// How long a queue may be drafted again because others write its keys.
-constexpr uint64_t kDraftingUsMax = 5'000'000;
 
 /// Writes the head of the reply; the session then runs the queue, whose replies follow.
 void start_transaction(Call& call) {
   Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
   transaction.run(call.slot().suppressed);
-}
-
-/// True where a read has failed or a watched key has moved: EXEC is answered then. The watched keys
-/// were read first.
-bool ends_by_reads(Call& call, std::span<const Outcome> reads,
-                   std::span<const WatchedKey> watched) {
-  bool ends =
-      std::ranges::any_of(reads, [&call](const Outcome& read) { return call.failed(read); });
-  for (size_t i = 0; i < watched.size() && !ends; ++i) {
-    ends = witness(reads[i].state, call.now_ms()) != watched[i].witness;
-    if (ends) {
-      call.reply().null_array();
-    }
-  }
-  if (ends) {
-    call.session().transaction().clear();
-  }
-  return ends;
 }
 
 /// EXEC of a queue that touches no key: it runs if no watched key has moved.
@@ -76,7 +60,7 @@ class CheckThenRun final : public Stages {
       read.flags = op_flag::kWantState;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      if (!ends_by_reads(answered, outcomes, watched_)) {
+      if (!ends_exec(answered, outcomes, watched_)) {
         start_transaction(answered);
       }
     });
@@ -89,40 +73,26 @@ class CheckThenRun final : public Stages {
 /// which the first healthy primary carries out if the watched keys are still as WATCH saw them.
 class RunAsOne final : public Stages {
  public:
-  explicit RunAsOne(std::vector<KeyRef> keys) : keys_(std::move(keys)) {}
+  /// `keys` view the names of the `watched` ones, or the queue.
+  RunAsOne(std::vector<KeyRef> keys, std::vector<WatchedKey> watched,
+           std::vector<TransactionProgram::Action> steps)
+      : keys_(std::move(keys)), watched_(std::move(watched)), program_{{}, std::move(steps)} {}
 
  private:
   void begin(Call& call) override {
-    Session& session = call.session();
-    watched_ = session.watches().take();
-    const bool is_recorded =
-        session.record_transaction(&program_.actions) &&
-        // MOVE writes another database, and a SELECT may be refused.
-        std::ranges::all_of(program_.actions, [this](const TransactionProgram::Action& step) {
-          return step.operation.key.database == keys_.front().database;
-        });
-    if (!is_recorded) {
-      began_us_ = call.service().mono_us();
-      return QueueDraft::suits(session.transaction()) ? read_keys(call) : run_apart(call);
-    }
-    if (watched_.empty() && program_.actions.size() < 2) {
-      return start_transaction(call);
-    }
     name_keys();
     const std::string program = encode_program(program_);
     Operation request;
     request.kind = OpKind::kModify;
     request.modification = Modification::kTransaction;
     request.key = program_.keys.front().ref;
-    request.value = Value::borrowed(program);
-    write(call, std::move(request));
-  }
-
-  void write(Call& call, Operation request) {
     key_ = request.key.key;
     request.key.key = key_;
-    ask_one(call, request,
-            [this](Call& answered, std::vector<Outcome>& outcomes) { tell(answered, outcomes); });
+    request.value = Value::borrowed(program);
+    request.quorum = quorum_of_steps(call.hub(), request.key, program_.actions);
+    ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
+      tell(answered, outcomes.front());
+    });
   }
 
   /// The key that is written last goes first: WAIT speaks of that one.
@@ -149,21 +119,16 @@ class RunAsOne final : public Stages {
     return static_cast<size_t>(found - keys_.begin());
   }
 
-  void tell(Call& call, std::vector<Outcome>& outcomes) {
+  void tell(Call& call, const Outcome& outcome) {
+    if (ends_as_one(call, outcome, !watched_.empty())) {
+      return;
+    }
     Transaction& transaction = call.session().transaction();
     std::vector<Outcome> steps;
-    if (outcomes.front().code == OutcomeCode::kMembersTooOld && watched_.empty()) {
-      start_transaction(call);
-    } else if (any_failed(call, outcomes, false)) {
-      transaction.clear();
-    } else if (!outcomes.front().applied && outcomes.front().has_value) {
-      run_in_parts(call);
-    } else if (draft_ != nullptr) {
-      tell_drafted(call, outcomes.front());
-    } else if (!outcomes.front().applied) {
+    if (!outcome.applied) {
       transaction.clear();
       call.reply().null_array();
-    } else if (!decode_action_outcomes(outcomes.front().value.bytes(), &steps) ||
+    } else if (!decode_action_outcomes(outcome.value.bytes(), &steps) ||
                steps.size() != program_.actions.size()) {
       transaction.clear();
       call.error(error_text::kUnreadableAnswer);
@@ -173,89 +138,37 @@ class RunAsOne final : public Stages {
     }
   }
 
-  /// For a draft: the first time, and whenever they have changed.
-  void read_keys(Call& call) {
-    std::vector<Operation> reads(keys_.size());
-    for (size_t i = 0; i < keys_.size(); ++i) {
-      reads[i].key = keys_[i];
-      reads[i].flags = op_flag::kWantState | op_flag::kWantResolved;
-    }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      if (!ends_by_reads(answered, outcomes, watched_)) {
-        run_draft(answered, outcomes);
-      }
-    });
-  }
-
-  void run_draft(Call& call, std::span<const Outcome> reads) {
-    draft_ = std::make_unique<QueueDraft>(call.hub());
-    draft_->keys().begin(call.now_ms());
-    for (size_t i = 0; i < keys_.size(); ++i) {
-      draft_->keys().add(keys_[i], reads[i]);
-    }
-    const QueueDraft::End end = draft_->run(call, call.now_ms());
-    if (end == QueueDraft::End::kRun) {
-      return write(call, draft_->keys().draft().transaction(has_lost_));
-    }
-    bool fits = end == QueueDraft::End::kLacksKeys;
-    for (const std::string& name : draft_->keys().missing()) {
-      keys_.push_back(call.session().key(found_names_.emplace_back(name)));
-      fits = fits && lie_together(keys_.front(), keys_.back());
-    }
-    fits&& keys_.size() <= TransactionProgram::kKeysMax ? read_keys(call) : run_apart(call);
-  }
-
-  void tell_drafted(Call& call, const Outcome& outcome) {
-    Transaction& transaction = call.session().transaction();
-    if (!outcome.applied && call.service().mono_us() - began_us_ <= kDraftingUsMax) {
-      has_lost_ = true;
-      read_keys(call);
-    } else if (outcome.applied && draft_->keys().publish(outcome.value.bytes())) {
-      transaction.set_replies(draft_->take_replies());
-      start_transaction(call);
-    } else {
-      transaction.clear();
-      call.error(outcome.applied ? error_text::kUnreadableAnswer
-                                 : "TRYAGAIN others write the transaction's keys faster than it "
-                                   "runs, nothing was applied");
-    }
-  }
-
-  /// It can't run as one.
-  void run_apart(Call& call) {
-    if (watched_.empty()) {
-      return start_transaction(call);
-    }
-    call.session().transaction().clear();
-    call.error("EXECABORT Transaction discarded: a command of its can't run after WATCH");
-  }
-
-  /// It was too much for one step of a shard.
-  void run_in_parts(Call& call) {
-    if (watched_.empty()) {
-      start_transaction(call);
-      return;
-    }
-    call.session().transaction().clear();
-    call.error("EXECABORT Transaction discarded: after WATCH its commands may copy at most " +
-               std::to_string(TransactionProgram::kCopiedBytesMax >> 20) + " MB of values");
-  }
-
-  std::string key_;           // the operation's, which may outlive the queue
-  std::vector<KeyRef> keys_;  // views of the watched ones, or of the queue
+  std::string key_;  // the operation's, which may outlive the queue
+  std::vector<KeyRef> keys_;
   std::vector<WatchedKey> watched_;
   TransactionProgram program_;
-  // Where the queue is no list of steps.
-  std::unique_ptr<QueueDraft> draft_;
-  std::deque<std::string> found_names_;  // of keys that commands named as they ran
-  uint64_t began_us_ = 0;
-  bool has_lost_ = false;
 };
+
+/// `keys`: of one partition, the watched ones first.
+void exec_as_one(Call& call, std::vector<KeyRef> keys) {
+  Session& session = call.session();
+  std::vector<WatchedKey> watched = session.watches().take();
+  std::vector<TransactionProgram::Action> steps;
+  const bool is_recorded =
+      session.record_transaction(&steps) &&
+      // MOVE writes another database, and a SELECT may be refused.
+      std::ranges::all_of(steps, [&keys](const TransactionProgram::Action& step) {
+        return step.operation.key.database == keys.front().database;
+      });
+  if (!is_recorded && QueueDraft::suits(session.transaction())) {
+    call.start(std::make_unique<QueueDraft>(call.hub(), std::move(keys), std::move(watched)));
+  } else if (!is_recorded || (watched.empty() && steps.size() < 2)) {
+    exec_apart(call, !watched.empty());
+  } else {
+    call.start(std::make_unique<RunAsOne>(std::move(keys), std::move(watched), std::move(steps)));
+  }
+}
 
 /// What a queue touches, and what is watched: each key once.
 struct KeysOfTransaction {
   std::vector<KeyRef> keys;
-  bool any_queued = false;   // the queue has keys of its own
+  size_t on_keys = 0;  // so many of its commands are
+  bool has_script = false;
   bool changes_all = false;  // it changes what has no key
   bool reads_all = false;    // or reads it: all before must have been done
   bool are_of_one_partition = true;
@@ -284,7 +197,8 @@ class KeyFinder {
         found_.reads_all |= spec.has(CommandFlag::kReadonly);
         return;
       }
-      found_.any_queued = true;
+      ++found_.on_keys;
+      found_.has_script |= spec.group == "scripting";
       for_each_key(spec, args, [&](size_t index) { add(database, args[index]); });
     });
     return std::move(found_);
@@ -317,18 +231,18 @@ void refuse_transaction(Call& call, std::string_view error) {
 }
 
 void exec_watched(Call& call, KeysOfTransaction found) {
-  if (found.any_queued && !found.are_of_one_database) {
+  if (found.on_keys > 0 && !found.are_of_one_database) {
     refuse_transaction(call, kSeveralDatabases);
-  } else if (found.changes_all || (found.any_queued && !found.are_of_one_partition)) {
+  } else if (found.changes_all || (found.on_keys > 0 && !found.are_of_one_partition)) {
     refuse_transaction(
         call, found.changes_all || !found.have_same_slots ? kSeveralPartitions : kSeveralLayers);
-  } else if (!found.any_queued) {
+  } else if (found.on_keys == 0) {
     call.start(std::make_unique<CheckThenRun>());
   } else if (found.keys.size() > TransactionProgram::kKeysMax) {
     refuse_transaction(call, "EXECABORT Transaction discarded: after WATCH it may use at most " +
                                  std::to_string(TransactionProgram::kKeysMax) + " keys");
   } else {
-    call.start(std::make_unique<RunAsOne>(std::move(found.keys)));
+    exec_as_one(call, std::move(found.keys));
   }
 }
 
@@ -337,9 +251,10 @@ void exec_unwatched(Call& call, KeysOfTransaction found) {
   const bool fits = found.keys.size() <= TransactionProgram::kKeysMax &&
                     transaction.size() <= kCommandsAsOneMax &&
                     transaction.queued_bytes() <= kBytesAsOneMax;
-  if (fits && found.any_queued && found.are_of_one_partition && !found.changes_all &&
-      !found.reads_all) {
-    call.start(std::make_unique<RunAsOne>(std::move(found.keys)));
+  const bool is_one_script = found.has_script && found.on_keys == 1;  // isolated by itself
+  if (fits && !found.keys.empty() && found.are_of_one_partition && !found.changes_all &&
+      !found.reads_all && !is_one_script) {
+    exec_as_one(call, std::move(found.keys));
   } else {
     start_transaction(call);
   }
@@ -382,6 +297,69 @@ constexpr CommandSpec kExecCommands[] = {
 };
 
 }  // namespace
+
+bool ends_exec(Call& call, std::span<const Outcome> reads, std::span<const WatchedKey> watched) {
+  bool ends =
+      std::ranges::any_of(reads, [&call](const Outcome& read) { return call.failed(read); });
+  for (size_t i = 0; i < watched.size() && !ends; ++i) {
+    ends = witness(reads[i].state, call.now_ms()) != watched[i].witness;
+    if (ends) {
+      call.reply().null_array();
+    }
+  }
+  if (ends) {
+    call.session().transaction().clear();
+  }
+  return ends;
+}
+
+bool ends_as_one(Call& call, const Outcome& outcome, bool is_watched) {
+  const bool is_too_much =
+      outcome.code == OutcomeCode::kOk && !outcome.applied && outcome.has_value;
+  if (!is_watched && (is_too_much || outcome.code == OutcomeCode::kMembersTooOld)) {
+    start_transaction(call);
+    return true;
+  }
+  if (is_too_much) {
+    call.error("EXECABORT Transaction discarded: after WATCH its commands may copy at most " +
+               std::to_string(TransactionProgram::kCopiedBytesMax >> 20) + " MB of values");
+  } else if (!call.failed(outcome)) {
+    return false;
+  }
+  call.session().transaction().clear();
+  return true;
+}
+
+void exec_apart(Call& call, bool is_watched) {
+  is_watched ? refuse_transaction(call, kNotAsOne) : start_transaction(call);
+}
+
+QuorumSpec quorum_of_steps(SessionHub& hub, const KeyRef& key,
+                           std::span<const TransactionProgram::Action> steps) {
+  QuorumSpec whole;
+  uint8_t read = 0;
+  uint8_t write = 0;
+  uint8_t durable = 0;
+  const auto given = [](uint8_t copies) {
+    return copies == QuorumSpec::kAsConfigured ? uint8_t{0} : copies;
+  };
+  for (const TransactionProgram::Action& step : steps) {
+    const QuorumSpec& own = step.operation.quorum;
+    // Only primaries count for a transaction.
+    read = std::max({read, given(own.r), own.pr});
+    write = std::max({write, given(own.w), given(own.dw), own.pw});
+    durable = std::max(durable, given(own.dw));
+    whole.timeout_ms = std::max(whole.timeout_ms, own.timeout_ms);
+  }
+  const Keyspace* keyspace = hub.keyspace_of(key);
+  const auto above = [](uint8_t asked, uint8_t of_keyspace, uint8_t of_node) {
+    return asked > (of_keyspace != 0 ? of_keyspace : of_node) ? asked : QuorumSpec::kAsConfigured;
+  };
+  whole.r = above(read, keyspace == nullptr ? 0 : keyspace->read, hub.settings().read_quorum);
+  whole.w = above(write, keyspace == nullptr ? 0 : keyspace->write, hub.settings().write_quorum);
+  whole.dw = above(durable, 0, hub.settings().durable_quorum);
+  return whole;
+}
 
 std::span<const CommandSpec> exec_commands() {
   return kExecCommands;

@@ -24,21 +24,6 @@ using Policy = LibraryStore::Policy;
 /// More would hold up what else nodes tell each other.
 constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
-void run_fcall(Call& call) {
-  const auto table = call.hub().scripts().libraries().table();
-  const LibraryTable::Function* const function = table->find(call.arg(1));
-  if (function == nullptr) {
-    call.error("ERR Function not found");
-    return;
-  }
-  const auto key_count = parse_int64(call.arg(2));
-  if (!key_count) {
-    call.error("ERR Bad number of keys provided");
-  } else if (check_key_count(call, *key_count)) {
-    start_script(call, {nullptr, *function}, *key_count);
-  }
-}
-
 /// The library of that text; null where the error is written.
 std::shared_ptr<Library> read_library(Call& call, std::string_view body) {
   std::string flaw;
@@ -323,7 +308,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 constexpr CommandSpec kFunctionsCommands[] = {
     {.name = "fcall",
      .id = CommandId::kFcall,
-     .run = run_fcall,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -342,7 +327,7 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .syntax = "function numkeys [key ...] [arg ...]"},
     {.name = "fcall_ro",
      .id = CommandId::kFcallRo,
-     .run = run_fcall,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -370,6 +355,22 @@ constexpr CommandSpec kFunctionsCommands[] = {
 };
 
 }  // namespace
+
+std::optional<ScriptRequest> fcall_request(Call& call) {
+  const auto table = call.hub().scripts().libraries().table();
+  const LibraryTable::Function* const function = table->find(call.arg(1));
+  if (function == nullptr) {
+    call.error("ERR Function not found");
+    return std::nullopt;
+  }
+  const auto key_count = parse_int64(call.arg(2));
+  if (!key_count) {
+    call.error("ERR Bad number of keys provided");
+    return std::nullopt;
+  }
+  return check_key_count(call, *key_count) ? request_to_run(call, {nullptr, *function}, *key_count)
+                                           : std::nullopt;
+}
 
 std::span<const CommandSpec> functions_commands() {
   return kFunctionsCommands;

@@ -79,7 +79,8 @@ void ScriptRun::check_access(Call& call) {
 /// That happens once; one that uses two databases runs apart.
 bool ScriptRun::follows_select(Call& call) {
   const ScriptSession& chosen = *place_->session;
-  if (key_names_.empty() || database_ != session_.database() || chosen.database() == database_) {
+  if (is_of_queue_ || key_names_.empty() || database_ != session_.database() ||
+      chosen.database() == database_) {
     return false;
   }
   database_ = chosen.database();
@@ -211,7 +212,11 @@ bool ScriptRun::run_at_node(const CommandSpec& spec) {
 void ScriptRun::run_apart(Call& call) {
   runs_apart_ = true;
   leave();
-  begin(call);
+  if (is_of_queue_) {
+    end_ = End::kCannot;
+  } else {
+    begin(call);
+  }
 }
 
 /// It may have to begin again, so nobody is told before all is written. False: it waits until those

@@ -10,8 +10,7 @@ void ScriptKeys::begin(uint64_t now_ms) {
 }
 
 void ScriptKeys::add(const KeyRef& key, const Outcome& read) {
-  const Keyspace* keyspace = hub_.keyspace_of(key);
-  draft_.add(key, read, keyspace == nullptr ? 0 : keyspace->ttl_ms);
+  draft_.add(key, read, hub_.keyspace_of(key));
 }
 
 Outcome ScriptKeys::run(const TransactionProgram::Action& step) {
@@ -44,8 +43,10 @@ bool ScriptKeys::publish(std::string_view outcomes) {
   }
   bool is_as_seen = true;
   for (size_t i = 0; i < steps.size(); ++i) {
-    is_as_seen = is_as_seen && results[i].applied == steps[i].expected;
-    hub_.publish_action(*specs_[i], steps[i].operation, results[i]);
+    if (!is_of_versions(steps[i].operation)) {  // else its command takes the outcome, and tells
+      is_as_seen = is_as_seen && results[i].applied == steps[i].expected;
+      hub_.publish_action(*specs_[i], steps[i].operation, results[i]);
+    }
   }
   return is_as_seen;
 }

@@ -44,31 +44,50 @@ bool check_key_count(Call& call, int64_t count) {
   return true;
 }
 
-void start_script(Call& call, RunnableScript script, int64_t key_count) {
-  const bool reads_only = call.spec().has(CommandFlag::kReadonly);
-  const ScriptFlags& flags = script.flags();
-  if (reads_only && flags.are_given && !flags.no_writes) {
+std::optional<ScriptRequest> request_to_run(Call& call, RunnableScript script, int64_t key_count) {
+  const bool is_ro_command = call.spec().has(CommandFlag::kReadonly);
+  const ScriptFlags flags = script.flags();
+  if (is_ro_command && flags.are_given && !flags.no_writes) {
     call.error("ERR Can not execute a script with write flag using *_ro command.");
-    return;
+    return std::nullopt;
   }
   const auto keys = call.args().subspan(kFirstKey, static_cast<size_t>(key_count));
-  const auto args = call.args().subspan(kFirstKey + keys.size());
-  const bool writes_nothing = reads_only || flags.no_writes;
-  call.start(std::make_unique<ScriptRun>(call, std::move(script), keys, args, writes_nothing));
+  return ScriptRequest{.script = std::move(script),
+                       .command = call.args(),
+                       .keys = keys,
+                       .args = call.args().subspan(kFirstKey + keys.size()),
+                       .reads_only = is_ro_command || flags.no_writes,
+                       .is_ro_command = is_ro_command};
 }
 
-ScriptRun::ScriptRun(Call& call, RunnableScript script, std::span<const std::string_view> keys,
-                     std::span<const std::string_view> args, bool reads_only)
+std::optional<ScriptRequest> script_request(Call& call) {
+  const CommandId id = call.spec().id;
+  return id == CommandId::kFcall || id == CommandId::kFcallRo ? fcall_request(call)
+                                                              : eval_request(call);
+}
+
+void run_script_command(Call& call) {
+  if (Transaction& transaction = call.session().transaction(); transaction.recording()) {
+    transaction.spoil_record();  // also one that is not known yet: the queue may load it
+  } else if (auto request = script_request(call)) {
+    call.start(std::make_unique<ScriptRun>(call, std::move(*request)));
+  }
+}
+
+ScriptRun::ScriptRun(Call& call, ScriptRequest request, ScriptKeys* of_queue)
     : hub_(call.hub()),
       session_(call.session()),
-      script_(std::move(script)),
-      request_(call.args()),
-      key_names_(keys),
-      args_(args),
-      reads_only_(reads_only),
-      reads_quorum_(reads_only || !call.hub().scripts().is_writer(script_.id())),
+      script_(std::move(request.script)),
+      request_(request.command),
+      key_names_(request.keys),
+      args_(request.args),
+      reads_only_(request.reads_only),
+      is_ro_command_(request.is_ro_command),
+      is_of_queue_(of_queue != nullptr),
+      reads_quorum_(reads_only_ || is_of_queue_ || !call.hub().scripts().is_writer(script_.id())),
       sequence_(call.sequence()),
-      keys_(call.hub()),
+      own_keys_(call.hub()),
+      keys_(is_of_queue_ ? *of_queue : own_keys_),
       result_(call.session().resp_version()) {
   hub_.scripts().note_running(this);
 }
@@ -81,6 +100,18 @@ ScriptRun::~ScriptRun() {
     static_cast<void>(hub_.script_turns().leave(line_, {&hub_, line_token_}));
   }
   leave();
+}
+
+void ScriptRun::fail(Call& call, std::string_view error) {
+  leave();
+  end_ = End::kFailed;
+  call.error(error);
+}
+
+void ScriptRun::fail(Call& call, const Outcome& outcome) {
+  leave();
+  end_ = End::kFailed;
+  static_cast<void>(call.failed(outcome));
 }
 
 /// Lets the next ones have its place and its turn.
@@ -167,6 +198,18 @@ void ScriptRun::start(Call& call) {
   begin_in_turn(call);
 }
 
+void ScriptRun::start_in_queue(Call& call, uint8_t database, uint64_t now_ms) {
+  began_us_ = call.service().mono_us();
+  began_ms_ = now_ms;
+  database_ = database;
+  seed_ = static_cast<int32_t>(hub_.random());
+  run_script(call);
+}
+
+Transaction::Drafted ScriptRun::take_drafted() {
+  return {std::string(result_.view()), {}, std::move(publications_), publication_bytes_};
+}
+
 void ScriptRun::begin_in_turn(Call& call) {
   // One that reads a single copy is expected to write, and is at its first try.
   if (is_in_line_ && !reads_quorum_ && !std::exchange(is_among_workers_, true) &&
@@ -194,13 +237,11 @@ void ScriptRun::claim_slot() {
 /// The first time, and whenever its keys have changed.
 void ScriptRun::begin(Call& call) {
   if (is_killed_) {
-    leave();
-    call.error("ERR " + std::string(kKilled));
+    fail(call, "ERR " + std::string(kKilled));
     return;
   }
   if (is_abandoned(call)) {
-    leave();
-    call.error("ERR the script's client is gone");
+    fail(call, "ERR the script's client is gone");
     return;
   }
   if (is_in_line_) {
@@ -225,8 +266,7 @@ void ScriptRun::begin(Call& call) {
     }
   }
   if (asked_.size() > TransactionProgram::kKeysMax) {
-    leave();
-    call.error("ERR " + std::string(kTooManyKeys));
+    fail(call, "ERR " + std::string(kTooManyKeys));
     return;
   }
   if (asked_.empty()) {
@@ -263,8 +303,7 @@ void ScriptRun::keys_read(Call& call) {
   for (Asked& asked : asked_) {
     if (asked.outcome.code != OutcomeCode::kOk) {
       const Outcome failure = std::move(asked.outcome);
-      leave();
-      static_cast<void>(call.failed(failure));
+      fail(call, failure);
       return;
     }
     keys_.add(asked.key, asked.outcome);
@@ -282,12 +321,14 @@ void ScriptRun::run_script(Call& call) {
     place_ = hub_.scripts().take_place();
   }
   if (place_ == nullptr) {
-    leave();
-    call.error("TRYAGAIN too many scripts run at this node, nothing was applied");
+    fail(call, "TRYAGAIN too many scripts run at this node, nothing was applied");
     return;
   }
   // Commands of their own take effect when they run, so they go by the clock.
   place_->session->begin(call.session(), call.sequence(), runs_apart_ ? 0 : began_ms_);
+  if (is_of_queue_) {
+    place_->session->select(database_);
+  }
   if (start_runner(call)) {
     go_on(call);
   }
@@ -307,8 +348,7 @@ bool ScriptRun::start_runner(Call& call) {
   }
   std::string flaw;
   if (!runner.start_load(library, &flaw)) {
-    leave();
-    call.error("ERR " + flaw);
+    fail(call, "ERR " + flaw);
     return false;
   }
   return true;
@@ -317,8 +357,7 @@ bool ScriptRun::start_runner(Call& call) {
 bool ScriptRun::end_load(Call& call) {
   std::string flaw;
   if (!place_->runner->end_load(&flaw)) {
-    leave();
-    call.error("ERR " + flaw);
+    fail(call, "ERR " + flaw);
     return false;
   }
   return start_runner(call);
@@ -360,6 +399,7 @@ void ScriptRun::go_on(Call& call) {
 /// Ends the script by an error that it can't catch. It has written nothing.
 bool ScriptRun::give_up(std::string_view text) {
   place_->runner->abort(text);
+  has_given_up_ = true;
   return true;
 }
 
@@ -389,7 +429,7 @@ void ScriptRun::end_if_unwanted(Call& call) {
 void ScriptRun::turn_busy_if_slow(Call& call) {
   const bool is_slow =
       call.service().mono_us() - began_us_ >= uint64_t{hub_.settings().busy_script_ms} * 1000;
-  if (is_slow && !is_busy_ && !runs_apart_ && keys_.size() > 0 && runs_script(call.spec())) {
+  if (is_slow && !is_busy_ && !runs_apart_ && keys_.size() > 0 && !is_ro_command_) {
     is_busy_ = true;
     const WorkerScripts::Busy busy{session_.info().id, keys_.first_key().database,
                                    keys_.first_key().partition, is_function()};
@@ -408,6 +448,11 @@ void ScriptRun::end_script(Call& call) {
   }
   const bool was_killed = place_->runner->is_aborted();
   place_->runner->write_result(result_);
+  if (is_of_queue_ && (!was_killed || has_given_up_)) {
+    leave();
+    end_ = has_given_up_ ? End::kCannot : End::kRun;  // by itself it may be small enough
+    return;
+  }
   if (runs_apart_ || was_killed) {
     return reply(call);
   }
@@ -453,14 +498,12 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
   }
   if (outcome.code != OutcomeCode::kOk) {
     answer_sharers(outcome);
-    leave();
-    static_cast<void>(call.failed(outcome));
+    fail(call, outcome);
     return;
   }
   if (outcome.applied) {
     if (!keys_.publish(outcome.value.bytes())) {
-      leave();
-      call.error("NOQUORUM the script's writes did not come to what it saw, some may have effect");
+      fail(call, "NOQUORUM the script's writes did not come to what it saw, some may have effect");
       return;
     }
     answer_sharers(outcome);
@@ -470,11 +513,9 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
   has_sent_write_ = false;
   take_sharers();
   if (outcome.has_value) {  // it copied too much for one step of a shard
-    leave();
-    call.error("ERR the script changes large values too often, nothing was applied");
+    fail(call, "ERR the script changes large values too often, nothing was applied");
   } else if (call.service().mono_us() - began_us_ > kPatienceUs) {
-    leave();
-    call.error("TRYAGAIN others write the script's keys faster than it runs, nothing was applied");
+    fail(call, "TRYAGAIN others write the script's keys faster than it runs, nothing was applied");
   } else {
     reads_quorum_ = true;
     claim_slot();
@@ -485,7 +526,7 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
 /// One after the other.
 void ScriptRun::publish(Call& call) {
   while (published_ < publications_.size()) {
-    const Publication& next = publications_[published_++];
+    const Transaction::Publication& next = publications_[published_++];
     const std::vector<std::string_view> args(next.args.begin(), next.args.end());
     wait_ = Wait::kPublish;
     if (place_->session->run(*next.spec, args, RespVersion::kResp2, nullptr) ==
@@ -497,11 +538,11 @@ void ScriptRun::publish(Call& call) {
 }
 
 void ScriptRun::reply(Call& call) {
-  leave();
   const std::string_view text = result_.view();
   if (text.starts_with('-')) {
-    call.error(text.substr(1, text.size() - 3));
+    fail(call, text.substr(1, text.size() - 3));
   } else {
+    leave();
     call.reply().raw(text);
   }
 }

@@ -27,20 +27,48 @@ struct RunnableScript {
   const ScriptFlags& flags() const;
 };
 
+/// What a call of EVAL or FCALL asks for. The views are of its arguments.
+struct ScriptRequest {
+  RunnableScript script;
+  std::span<const std::string_view> command;  // all of it
+  std::span<const std::string_view> keys;
+  std::span<const std::string_view> args;
+  bool reads_only = false;     // no command may write
+  bool is_ro_command = false;  // EVAL_RO and its like
+};
+
 /// Checks how many keys EVAL or FCALL was given. False where the error is written.
 [[nodiscard]] bool check_key_count(Call& call, int64_t count);
-/// Runs it on the arguments of EVAL or FCALL, of which the first `key_count` are keys.
-void start_script(Call& call, RunnableScript script, int64_t key_count);
+/// Of EVAL, FCALL or one of their like. These give nothing where the error is written.
+[[nodiscard]] std::optional<ScriptRequest> script_request(Call& call);
+[[nodiscard]] std::optional<ScriptRequest> eval_request(Call& call);
+[[nodiscard]] std::optional<ScriptRequest> fcall_request(Call& call);
+[[nodiscard]] std::optional<ScriptRequest> request_to_run(Call& call, RunnableScript script,
+                                                          int64_t key_count);
+/// The handler of all of them.
+void run_script_command(Call& call);
 
 /// Runs a script or a function. One on keys of one partition runs on what
 /// was read of them, and what it writes is one transaction: where a key has changed meanwhile it
 /// runs again. Any other runs as a client would that sends command after command.
 class ScriptRun final : public Task, private RunningScript {
  public:
-  /// `keys` and `args` are among the command's arguments. `reads_only`: no command may write.
-  ScriptRun(Call& call, RunnableScript script, std::span<const std::string_view> keys,
-            std::span<const std::string_view> args, bool reads_only);
+  /// `of_queue`: the draft of the EXEC that it is a part of, which `call` is of then. Null: it has
+  /// one of its own.
+  ScriptRun(Call& call, ScriptRequest request, ScriptKeys* of_queue = nullptr);
   ~ScriptRun() override;
+
+  /// In place of start(), on the draft of a queue. It writes nothing: see end() whenever one of its
+  /// methods has returned.
+  void start_in_queue(Call& call, uint8_t database, uint64_t now_ms);
+  enum class End : uint8_t {
+    kNotYet,
+    kRun,     // see take_drafted()
+    kFailed,  // or was killed: the error is written, and the draft is void
+    kCannot,  // it needs more than a draft has
+  };
+  End end() const { return end_; }
+  Transaction::Drafted take_drafted();
 
   void start(Call& call) override;
   bool holds_arguments() const override { return true; }
@@ -106,6 +134,8 @@ class ScriptRun final : public Task, private RunningScript {
   void written(Call& call, Outcome& outcome);
   void publish(Call& call);
   void reply(Call& call);
+  void fail(Call& call, std::string_view error);
+  void fail(Call& call, const Outcome& outcome);
   void leave();
 
   // script_sharing.cc
@@ -122,10 +152,6 @@ class ScriptRun final : public Task, private RunningScript {
     uint8_t bucket = 0;
     Outcome outcome;
   };
-  struct Publication {
-    const CommandSpec* spec = nullptr;
-    std::vector<std::string> args;
-  };
 
   SessionHub& hub_;
   Session& session_;
@@ -134,6 +160,9 @@ class ScriptRun final : public Task, private RunningScript {
   std::span<const std::string_view> key_names_;
   std::span<const std::string_view> args_;
   bool reads_only_;
+  bool is_ro_command_;
+  bool is_of_queue_;
+  End end_ = End::kNotYet;
   uint64_t began_us_ = 0;
   uint64_t began_ms_ = 0;  // what it is told of the time
   uint64_t gone_us_ = 0;   // when its client was seen to be gone; 0: it is there
@@ -143,6 +172,7 @@ class ScriptRun final : public Task, private RunningScript {
   bool reads_quorum_;        // else one copy, as the transaction will tell whether that was right
   bool has_sent_write_ = false;
   bool is_killed_ = false;
+  bool has_given_up_ = false;
   bool is_busy_ = false;  // see WorkerScripts::Busy
   Wait wait_ = Wait::kLine;
   bool is_in_line_ = false;
@@ -159,13 +189,14 @@ class ScriptRun final : public Task, private RunningScript {
   Outcome shared_failure_;
 
   WorkerScripts::Place* place_ = nullptr;
-  ScriptKeys keys_;
+  ScriptKeys own_keys_;
+  ScriptKeys& keys_;  // those, or the queue's
   std::vector<Asked> asked_;
   size_t missing_ = 0;
   bool is_asking_ = false;                // answers may come within the call that asks
   const CommandSpec* command_ = nullptr;  // that waits for its keys
   std::string written_key_;               // the operation's, which may outlive the keys
-  std::vector<Publication> publications_;
+  std::vector<Transaction::Publication> publications_;
   size_t publication_bytes_ = 0;
   size_t published_ = 0;
   ReplyWriter result_;

@@ -53,25 +53,6 @@ ScriptStore::Known find_script(Call& call, std::string_view sha) {
   return known;
 }
 
-void run_eval(Call& call) {
-  const bool by_sha =
-      call.spec().id == CommandId::kEvalsha || call.spec().id == CommandId::kEvalshaRo;
-  constexpr size_t kShaDigits = 40;
-  if (by_sha && call.arg(1).size() != kShaDigits) {
-    call.error(kNoScript);
-    return;
-  }
-  const auto key_count = integer_argument(call, 2);
-  if (!key_count || !check_key_count(call, *key_count)) {
-    return;
-  }
-  ScriptStore::Known script =
-      by_sha ? find_script(call, call.arg(1)) : know_script(call, call.arg(1), false);
-  if (script != nullptr) {
-    start_script(call, {std::move(script), {}}, *key_count);
-  }
-}
-
 void run_script_load(Call& call) {
   const bool is_kept = call.hub().scripts().store().keeps(sha1_hex(call.arg(2)));
   const ScriptStore::Known script = know_script(call, call.arg(2), true);
@@ -204,7 +185,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
 constexpr CommandSpec kScriptsCommands[] = {
     {.name = "eval",
      .id = CommandId::kEval,
-     .run = run_eval,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -223,7 +204,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "eval_ro",
      .id = CommandId::kEvalRo,
-     .run = run_eval,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -242,7 +223,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "evalsha",
      .id = CommandId::kEvalsha,
-     .run = run_eval,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -261,7 +242,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "evalsha_ro",
      .id = CommandId::kEvalshaRo,
-     .run = run_eval,
+     .run = run_script_command,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -289,6 +270,24 @@ constexpr CommandSpec kScriptsCommands[] = {
 };
 
 }  // namespace
+
+std::optional<ScriptRequest> eval_request(Call& call) {
+  const bool by_sha =
+      call.spec().id == CommandId::kEvalsha || call.spec().id == CommandId::kEvalshaRo;
+  constexpr size_t kShaDigits = 40;
+  if (by_sha && call.arg(1).size() != kShaDigits) {
+    call.error(kNoScript);
+    return std::nullopt;
+  }
+  const auto key_count = integer_argument(call, 2);
+  if (!key_count || !check_key_count(call, *key_count)) {
+    return std::nullopt;
+  }
+  ScriptStore::Known script =
+      by_sha ? find_script(call, call.arg(1)) : know_script(call, call.arg(1), false);
+  return script == nullptr ? std::nullopt
+                           : request_to_run(call, {std::move(script), {}}, *key_count);
+}
 
 std::span<const CommandSpec> scripts_commands() {
   return kScriptsCommands;

@@ -1,9 +1,11 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <cstring>
 #include <limits>
 #include <map>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <vector>
@@ -113,7 +115,8 @@ std::optional<CombineOptions> combine_options(Call& call) {
 }
 
 /// Reads the keys, a few at a time, and tells or stores what they come to. Sets count as sorted
-/// ones whose scores are 1.
+/// ones whose scores are 1. Smaller keys are taken first, as in Redis: the last digit of a sum
+/// depends on it.
 class CombineSorted final : public StoreMembers {
  public:
   explicit CombineSorted(CombineOptions options) : options_(std::move(options)) {}
@@ -126,11 +129,14 @@ class CombineSorted final : public StoreMembers {
   static constexpr size_t kByNameRatio = 4;
 
   void begin(Call& call) override {
+    is_union_ = is_union(call.spec().id);
+    order_.resize(options_.count);
+    std::iota(order_.begin(), order_.end(), 0);
     question_ = encode_question({.what = StringQuestion::What::kContents});
     // A missing key that is asked twice would make two events.
     const bool tells_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
-    const bool may_skip = !tells_misses && !is_union(call.spec().id) && options_.count > 1 &&
-                          options_.count <= kAtOnce;
+    const bool may_skip =
+        !tells_misses && !is_union_ && options_.count > 1 && options_.count <= kAtOnce;
     may_skip ? measure(call) : read_on(call);
   }
 
@@ -157,16 +163,14 @@ class CombineSorted final : public StoreMembers {
       if (std::ranges::max(sizes_) < kLargeSize) {
         sizes_.clear();
       } else if (!is_difference(answered.spec().id)) {
-        leading_ = static_cast<size_t>(std::ranges::min_element(sizes_) - sizes_.begin());
+        std::ranges::stable_sort(order_, {}, [this](size_t key) { return sizes_[key]; });
       }
       read_on(answered);
     });
   }
 
   /// The number of the key that is read in this place.
-  size_t key_at(size_t place) const {
-    return place == 0 ? leading_ : place - (place <= leading_ ? 1 : 0);
-  }
+  size_t key_at(size_t place) const { return order_[place]; }
   bool is_asked_by_name(size_t place) const {
     return !sizes_.empty() && place > 0 && sizes_[key_at(place)] > members_.size() * kByNameRatio;
   }
@@ -196,7 +200,12 @@ class CombineSorted final : public StoreMembers {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
-      for (const Outcome& outcome : outcomes) {
+      const size_t first = taken_;
+      if (outcomes.size() > 1 && !is_difference(answered.spec().id)) {
+        put_smallest_first(outcomes);
+      }
+      for (size_t i = 0; i < outcomes.size(); ++i) {
+        const Outcome& outcome = outcomes[outcomes.size() > 1 ? key_at(taken_) - first : 0];
         if (is_asked_by_name(taken_)) {
           take(answered.spec().id, members_found(outcome));
         } else if (!outcome.has_value || outcome.integer == kTypeSet ||
@@ -214,9 +223,21 @@ class CombineSorted final : public StoreMembers {
     });
   }
 
+  /// Of the keys that are taken next, which were read together and in the order of the command.
+  void put_smallest_first(std::span<const Outcome> reads) {
+    std::vector<size_t> sizes;
+    for (const Outcome& read : reads) {
+      const size_t items = read.has_value ? ItemReader(read.value.bytes()).count() : 0;
+      sizes.push_back(read.integer == kTypeSortedSet ? items / 2 : items);
+    }
+    std::ranges::stable_sort(std::span(order_).subspan(taken_, reads.size()), {},
+                             [&](size_t key) { return sizes[key - taken_]; });
+  }
+
+  /// Infinity times 0 is 0; in an intersection only of the first key, as in Redis.
   double weighted(double score) const {
     const double weight = options_.weights.empty() ? 1 : options_.weights[key_at(taken_)];
-    return std::isnan(score * weight) ? 0 : score * weight;
+    return std::isnan(score * weight) && (taken_ == 0 || is_union_) ? 0 : score * weight;
   }
 
   double together(double a, double b) const {
@@ -259,7 +280,7 @@ class CombineSorted final : public StoreMembers {
       members_ = std::move(next);
     } else if (is_difference(id)) {
       std::erase_if(members_, [&](const auto& member) { return next.contains(member.first); });
-    } else if (is_union(id)) {
+    } else if (is_union_) {
       for (const auto& [name, score] : next) {
         const auto [place, is_new] = members_.try_emplace(name, score);
         place->second = is_new ? score : together(place->second, score);
@@ -293,6 +314,9 @@ class CombineSorted final : public StoreMembers {
     scores.reserve(sorted.size());
     for (const auto& [score, name] : sorted) {
       scores.push_back(score_bytes(score));
+      if (score == 0 && !call.spec().has(CommandFlag::kWrite)) {  // -0 is told, but never stored
+        std::memcpy(scores.back().data(), &score, sizeof score);
+      }
     }
     std::vector<std::string_view> items;
     for (size_t i = 0; i < sorted.size(); ++i) {
@@ -309,7 +333,8 @@ class CombineSorted final : public StoreMembers {
   CombineOptions options_;
   std::string question_;
   std::vector<size_t> sizes_;  // by key; empty where all are read whole
-  size_t leading_ = 0;         // the key that is read first
+  std::vector<size_t> order_;  // in which the keys are taken
+  bool is_union_ = false;
   size_t taken_ = 0;
   Members members_;
 };

@@ -26,7 +26,7 @@ class Stages : public Task {
   void start(Call& call) final;
   [[nodiscard]] bool record(Call& call) final;
   bool holds_arguments() const final { return true; }
-  void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
 
  protected:
   using Next = std::function<void(Call& call, std::vector<Outcome>& outcomes)>;

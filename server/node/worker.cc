@@ -172,6 +172,7 @@ SessionSettings Worker::session_settings() const {
   settings.tracked_keys_max = config_->tracking_table_max_keys;
   settings.workers = setup_.worker_count;
   settings.read_quorum = static_cast<uint8_t>(config_->read_quorum);
+  settings.durable_quorum = static_cast<uint8_t>(config_->durable_quorum);
   settings.write_quorum = static_cast<uint8_t>(config_->write_quorum);
   settings.slow_log_us = config_->slowlog_log_slower_than_us;
   settings.slow_log_length_max = config_->slowlog_max_len;

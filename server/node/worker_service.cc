@@ -99,6 +99,11 @@ uint64_t WorkerService::last_save_s() {
   return worker_.shared().last_save_s.load(std::memory_order_relaxed);
 }
 
+bool WorkerService::resolve(std::string_view resolver, const KeyRef& key,
+                            std::span<const std::string_view> values, std::string* resolved) {
+  return worker_.driver() != nullptr && worker_.driver()->resolve(resolver, key, values, resolved);
+}
+
 void WorkerService::change_users(ClientToken token, UserChange change) {
   at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
            wanted = std::move(change)] { node.change_users(asker, wanted); });

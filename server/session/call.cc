@@ -79,11 +79,13 @@ bool Call::record(const Operation& operation, TransactionProgram::Link link) {
   const bool alone = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                      operation.kind == OpKind::kModify;
   const auto elements = element_write_of(operation);
-  // A draft knows of each key what GET shows, not its versions.
-  const bool fits = is_of_versions(operation) ? session_.transaction().recording() &&
-                                                    !operation.has_flag(op_flag::kWantResolved)
-                                              : alone && !(elements && elements->goes_alone());
-  if (!fits || !operation.quorum.as_configured()) {
+  // A script needs each answer at once, but only an owner can tell dots.
+  const bool takes_versions =
+      session_.transaction().recording() || (!session_.is_of_lua() && spec().group == "kindred");
+  const bool fits = is_of_versions(operation)
+                        ? takes_versions && !operation.has_flag(op_flag::kWantResolved)
+                        : alone && !(elements && elements->goes_alone());
+  if (!fits) {
     return false;
   }
   Operation step = operation;
@@ -109,6 +111,16 @@ Outcome* Call::transaction_answer(const Operation& operation) {
 /// already.
 bool Call::taken_by_transaction(const Operation& operation, OutcomeRenderer render) {
   Transaction& transaction = session_.transaction();
+  // Single copies have no part in a transaction: they are asked once it is written.
+  if (operation.kind == OpKind::kExplain || operation.kind == OpKind::kReadLocal) [[unlikely]] {
+    if (transaction.recording()) {
+      return true;
+    }
+    if (transaction.runs_at_once() && !session_.is_of_lua()) {
+      no_reply();
+      return true;
+    }
+  }
   if (transaction.recording()) {
     if (!record(operation)) {
       transaction.spoil_record();

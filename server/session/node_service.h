@@ -95,6 +95,10 @@ class NodeService {
   virtual void save(ClientToken token, bool in_background) = 0;
   /// When the last one was made, else when the node started (LASTSAVE). Unix seconds.
   virtual uint64_t last_save_s() = 0;
+  /// As ShardPorts::resolve().
+  [[nodiscard]] virtual bool resolve(std::string_view resolver, const KeyRef& key,
+                                     std::span<const std::string_view> values,
+                                     std::string* resolved) = 0;
   /// ACL's commands that change users; number_done() brings how many it concerned, status_done()
   /// the error line without '-'.
   virtual void change_users(ClientToken token, UserChange change) = 0;

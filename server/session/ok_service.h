@@ -54,6 +54,10 @@ class OkService final : public NodeService {
     client_.status_done(token, "");
   }
   uint64_t last_save_s() override { return last_save_s_; }
+  bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
+               std::string*) override {
+    return false;
+  }
   void change_users(ClientToken token, UserChange change) override;
   void change_keyspaces(ClientToken token, KeyspaceRequest) override {
     client_.status_done(token, "ERR a node of one has no cluster to change");

@@ -5,10 +5,6 @@
 
 namespace kindred {
 
-bool Session::is_of_lua() {
-  return is_of_script() && caller_->slots_.at(caller_sequence_).spec->id != CommandId::kExec;
-}
-
 void Session::note_asked() {
   ++(caller_ != nullptr ? *caller_ : *this).asked_;
   hub_.note_asked();
@@ -23,7 +19,8 @@ void Session::note_script_write(const KeyRef& key, const TokenParts& token) {
   last_written_dot_ = Dot{};
 }
 
-ScriptSession::ScriptSession(SessionHub& hub) : session_(hub, SessionId{}, ClientInfo{}) {
+ScriptSession::ScriptSession(SessionHub& hub, Of of) : session_(hub, SessionId{}, ClientInfo{}) {
+  session_.is_of_lua_ = of == Of::kLua;
   session_.changed_ = true;  // no driver sends its output
   ++session_.depth_;         // and nothing but take_reply() moves it
 }
@@ -59,10 +56,7 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
 ScriptSession::Status ScriptSession::run_unseen(const CommandSpec& spec,
                                                 std::span<const std::string_view> args,
                                                 RespVersion version, StepRunner* keys) {
-  session_.writer_.buffer().reset(size_t{16} << 10);
-  session_.set_resp_version(version);
-  session_.transaction_.run_at_once(keys);
-  const uint32_t sequence = session_.push_slot(&spec);
+  const uint32_t sequence = begin_command(spec, version, keys);
   is_starting_ = true;
   {
     Call call(session_, sequence, args, nullptr);
@@ -74,6 +68,23 @@ ScriptSession::Status ScriptSession::run_unseen(const CommandSpec& spec,
     return Status::kCannot;
   }
   return take_reply() ? Status::kReplied : Status::kWaits;
+}
+
+void ScriptSession::with_call(const CommandSpec& spec, std::span<const std::string_view> args,
+                              RespVersion version, const std::function<void(Call&)>& handle) {
+  {
+    Call call(session_, begin_command(spec, version, nullptr), args, nullptr);
+    handle(call);
+  }
+  session_.slots_.pop();
+}
+
+uint32_t ScriptSession::begin_command(const CommandSpec& spec, RespVersion version,
+                                      StepRunner* keys) {
+  session_.writer_.buffer().reset(size_t{16} << 10);
+  session_.set_resp_version(version);
+  session_.transaction_.run_at_once(keys);
+  return session_.push_slot(&spec);
 }
 
 bool ScriptSession::take_reply() {

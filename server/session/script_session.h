@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -16,7 +17,8 @@ namespace kindred {
 /// passes it on. One thread.
 class ScriptSession {
  public:
-  explicit ScriptSession(SessionHub& hub);
+  enum class Of : uint8_t { kLua, kQueue };
+  explicit ScriptSession(SessionHub& hub, Of of = Of::kLua);
 
   /// A script begins, as the command of `sequence`.
   void begin(Session& caller, uint32_t sequence, uint64_t now_ms);
@@ -32,6 +34,11 @@ class ScriptSession {
   /// The same, unseen by monitors, tracking and counts of calls.
   Status run_unseen(const CommandSpec& spec, std::span<const std::string_view> args,
                     RespVersion version, StepRunner* keys);
+  /// `handle` stands in for the command's handler. It may reply, but asks nothing of the node.
+  void with_call(const CommandSpec& spec, std::span<const std::string_view> args,
+                 RespVersion version, const std::function<void(Call&)>& handle);
+  /// In place of the caller's, after begin().
+  void select(uint8_t database) { session_.database_ = database; }
   /// In the database that the script has chosen.
   KeyRef key(std::string_view name) const { return session_.key(name); }
   uint8_t database() const { return session_.database(); }
@@ -49,6 +56,7 @@ class ScriptSession {
 
  private:
   TokenParts token(uint32_t part) const { return {{}, session_.slots_.head(), part}; }
+  uint32_t begin_command(const CommandSpec& spec, RespVersion version, StepRunner* keys);
   bool take_reply();
 
   Session session_;

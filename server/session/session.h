@@ -144,7 +144,7 @@ class Session {
   /// Whether it runs a script's commands, which wait for no keys.
   bool is_of_script() const { return caller_ != nullptr; }
   /// The same, and not of a queue that runs as a script does.
-  bool is_of_lua();
+  bool is_of_lua() const { return is_of_lua_; }
   Watches& watches() { return watches_; }
   /// The client is gone.
   bool is_closed() const { return closed_; }
@@ -364,6 +364,7 @@ class Session {
   // Of a script's session, which asks in the name of another one (ScriptSession).
   Session* caller_ = nullptr;
   uint32_t caller_sequence_ = 0;
+  bool is_of_lua_ = false;
   uint64_t script_began_ms_ = 0;
 
   std::unique_ptr<ListenedNames> listened_;  // null: to nothing, ever

@@ -1,5 +1,9 @@
 #include "server/session/transaction.h"
 
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
 namespace kindred {
 
 bool is_on_keys(const CommandSpec& spec) {
@@ -68,6 +72,29 @@ void Transaction::record(const Operation& operation, TransactionProgram::Link li
   }
   record_->push_back({0, operation, link});
   record_->back().operation.value.own();
+}
+
+void Transaction::set_drafted(std::vector<Drafted> drafted) {
+  std::vector<Queued> queued = std::exchange(commands_, {});
+  answers_.clear();
+  next_answer_ = 0;
+  const auto add = [this](Queued command) {
+    command.answers_end = answers_.size();
+    effects_end_ = has_effect(*command.spec) ? commands_.size() + 1 : effects_end_;
+    commands_.push_back(std::move(command));
+  };
+  for (size_t i = 0; i < queued.size(); ++i) {
+    queued[i].reply = std::move(drafted[i].reply);
+    std::ranges::move(drafted[i].answers, std::back_inserter(answers_));
+    add(std::move(queued[i]));
+    for (Publication& publication : drafted[i].publications) {
+      Queued command;
+      command.spec = publication.spec;
+      command.args = std::move(publication.args);
+      command.is_silent = true;
+      add(std::move(command));
+    }
+  }
 }
 
 void Transaction::run_at_once(StepRunner* runner) {

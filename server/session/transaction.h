@@ -54,7 +54,7 @@ class Transaction {
     state_ = State::kRunning;
     silent_ = silent;
   }
-  bool silent() const { return silent_; }
+  bool silent() const { return silent_ || (!at_end() && commands_[next_].is_silent); }
   void clear();
 
   template <typename Visit>
@@ -107,12 +107,23 @@ class Transaction {
   /// Stays where it is until clear().
   Outcome& take_answer() { return answers_[next_answer_++]; }
 
-  /// Of a queue that has run on a draft: the reply of each command, or nothing where it has yet to
-  /// run.
-  void set_replies(std::vector<std::string> replies) { replies_ = std::move(replies); }
-  std::string_view next_reply() const {
-    return replies_.empty() ? std::string_view() : replies_[next_];
-  }
+  /// A message of a script, which leaves once all is written.
+  struct Publication {
+    const CommandSpec* spec = nullptr;
+    std::vector<std::string> args;
+  };
+  /// What a command came to where the queue has run on a draft.
+  struct Drafted {
+    std::string reply;             // empty: it has yet to run,
+    std::vector<Outcome> answers;  // and takes these
+    std::vector<Publication> publications;
+    size_t publication_bytes = 0;
+  };
+  /// One for each command. Publications join the queue, as commands whose replies nobody gets.
+  void set_drafted(std::vector<Drafted> drafted);
+  std::string_view next_reply() const { return commands_[next_].reply; }
+  const CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
+  const std::vector<std::string>& args_of(size_t command) const { return commands_[command].args; }
   bool is_refused(size_t command) const {
     return commands_[command].refusal.denial != Denial::kNone;
   }
@@ -133,6 +144,8 @@ class Transaction {
     std::vector<std::string> args;
     Refusal refusal;
     size_t answers_end = 0;  // where it was recorded: behind its last one
+    std::string reply;       // see Drafted
+    bool is_silent = false;
   };
 
   State state_ = State::kNone;
@@ -148,7 +161,6 @@ class Transaction {
   bool spoilt_ = false;
   std::vector<Outcome> answers_;
   size_t next_answer_ = 0;
-  std::vector<std::string> replies_;
   StepRunner* runner_ = nullptr;
 };
 

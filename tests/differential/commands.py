@@ -4,7 +4,7 @@ all of them, with arguments that are wrong now and then."""
 import random
 
 from differential.geo import LENIENT, GeoCommands
-from differential.hyperloglogs import HyperLogLogCommands
+from differential.hyperloglogs import LOG_KEYS, HyperLogLogCommands
 from differential.lists import ListCommands
 from differential.replies import in_order, in_order_by_pairs, some_error
 from differential.sorted_sets import EVEN_KEYS, SortedSetCommands
@@ -53,6 +53,15 @@ def without_near_end(words):
     return words
 
 
+def without_lowest_rank(words):
+    """Redis 7.0 overflows as it negates this RANK of LPOS, and tells more than it was asked for."""
+    lowest = b"-9223372036854775808"
+    if words[0] != b"LPOS":
+        return words
+    return [b"-9223372036854775807" if (before, word) == (b"RANK", lowest) else word
+            for before, word in zip([b"", *words], words)]
+
+
 class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, HyperLogLogCommands):
     """Gives (words, how to compare) one after the other."""
 
@@ -63,8 +72,8 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def next(self):
         words, compared = self._random.choice(self._makers)()
         if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and words[1] not in EVEN_KEYS:
-            return without_near_end(self._spoil(words)), lambda reply: some_error(compared(reply))
-        return words, compared
+            return without_lowest_rank(without_near_end(self._spoil(words))), lambda reply: some_error(compared(reply))
+        return without_lowest_rank(words), compared
 
     def _spoil(self, words):
         """One argument too many, too few, or of another kind."""
@@ -79,7 +88,7 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
             words.append(wrong)
         elif which == 1 and len(words) > 1:
             words.pop()
-        elif len(words) > 1:
+        elif len(words) > 1 and words[1] not in LOG_KEYS:  # a HyperLogLog stays where its bytes are not compared
             words[self._random.randrange(1, len(words))] = wrong
         return words
 

@@ -18,15 +18,6 @@ class LargeCommands(Commands):
         self._makers += [self.make_grown] * (len(self._makers) // 4) + [self.make_events] * 3
         self._events = 0
 
-    def next(self):
-        while True:
-            words, compared = super().next()
-            # Within a millisecond one server may be done with the elements, and the other not; and of LPOS
-            # with the lowest rank Redis tells more than it was asked for.
-            lowest = b"-9223372036854775808"
-            if not (words[0] == b"PEXPIRE" and b"1" in words[2:]) and not (words[0] == b"LPOS" and lowest in words):
-                return words, compared
-
     def _field(self):
         few = self._random.random() < 0.4
         return super()._field() if few else b"g%d" % self._random.randrange(ELEMENTS)

@@ -117,7 +117,7 @@ class SortedSetCommands:
     def _joined(self, name, keys):
         if name.startswith(b"ZDIFF"):
             return []
-        weights = [self._random.choice([b"1", b"2", b"0.5"]) for _ in keys]
+        weights = [self._random.choice([b"1", b"2", b"0.5", b"0.1"]) for _ in keys]
         return [*self._maybe(b"WEIGHTS", *weights),
                 *self._maybe(b"AGGREGATE", self._random.choice([b"SUM", b"MIN", b"MAX"]))]
 

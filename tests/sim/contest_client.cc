@@ -167,7 +167,7 @@ void ContestClient::read_for_draft(size_t contest, std::vector<uint32_t> keys,
          Outcome read = reply.outcome;
          read.state.own();
          read.value.own();
-         draft_.add(key, read, 0);
+         draft_.add(key, read, nullptr);
          read_for_draft(contest, all, then);
        });
 }

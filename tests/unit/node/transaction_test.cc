@@ -403,7 +403,7 @@ class Drafted : public ::testing::Test {
     for (const std::string_view name : {"a", "k"}) {
       Outcome read;
       read.state = node_.ports.held(name);
-      draft_.add(Node::key(name), read, 0);
+      draft_.add(Node::key(name), read, nullptr);
     }
     draft_.run({0, step});
     EXPECT_TRUE(draft_.end_command());

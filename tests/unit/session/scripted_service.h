@@ -104,6 +104,10 @@ class ScriptedService final : public NodeService {
   }
   std::vector<std::pair<ClientToken, bool>>& saves() { return saves_; }
   uint64_t last_save_s() override { return 1'700'000'000; }
+  bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
+               std::string*) override {
+    return false;
+  }
   void config_set(ClientToken token, std::vector<std::pair<std::string, std::string>>) override {
     other_tokens_.push_back(token);
   }

@@ -340,8 +340,8 @@ TEST_F(WatchTest, AnUnknownOutcomeIsTheWholeTransactions) {
 }
 
 TEST_F(WatchTest, WhatIsNotOfOnePartitionIsRefusedWhole) {
-  for (const std::string_view queued : {"SET other 1", "MSET k 1 other 2", "RENAME k other",
-                                        "FLUSHALL", "DGET k R 1", "DPUT k \"\" v W 1"}) {
+  for (const std::string_view queued :
+       {"SET other 1", "MSET k 1 other 2", "RENAME k other", "FLUSHALL"}) {
     watch("WATCH k");
     const size_t before = asked().size();
     receive(session_, line("MULTI") + line("SET k 1") + line(queued) + line("EXEC"));
