@@ -109,9 +109,11 @@ ModifyBatches::Computed ModifyBatches::compute_requests(
   const uint64_t error_ms = 2ULL * core_.config.clock_error_ms;
   const uint64_t now_ms =
       std::min(std::max(stamp_unix_ms(batch.dot.stamp), now.cluster_ms), now.cluster_ms + error_ms);
+  // A lock waits for the slowest clock, however far that was found to be off.
+  const uint64_t apart_ms = 2ULL * core_.clock_error_ms();
   const MutationTime time(now_ms, KINDRED_BUG(lock_free_by_own_clock)
                                       ? now_ms
-                                      : now.cluster_ms - std::min(now.cluster_ms, error_ms));
+                                      : now.cluster_ms - std::min(now.cluster_ms, apart_ms));
   batch.outcomes.clear();
   if (batch.is_transaction) {
     return compute_transaction(batch, *requests.front(), states, before, time);

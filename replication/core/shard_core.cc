@@ -181,11 +181,8 @@ bool ShardCore::has_older_holder(uint16_t partition) const {
                      [this](NodeId node) { return !skills_of(node).looks; });
 }
 
-PeerSkills ShardCore::shared_skills(uint16_t partition) const {
+PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
   PeerSkills shared;
-  if (older_nodes_.empty()) [[likely]] {
-    return shared;
-  }
   for (const NodeId node : holders(partition)) {
     if (is_up(node)) {
       const PeerSkills skills = skills_of(node);

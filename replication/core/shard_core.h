@@ -64,7 +64,7 @@ struct ShardConfig {
   size_t tree_bytes_max = 64U << 20;              // of the Merkle trees of all shards together
   /// An earlier run in the same directory may have been told dots that this one knows nothing of.
   bool has_run_before = false;
-  uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off
+  uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
   /// From so many elements on a collection is held in memory, and changes of it are sent and
   /// stored.
   size_t large_elements_min = kManyElements;
@@ -141,6 +141,7 @@ class ShardCore {
   ShardMetrics metrics;
   bool draining = false;
   bool yields = false;                             // coordinates only what nobody else can
+  uint32_t measured_clock_error_ms = 0;            // ClusterClock::error_ms()
   bool knows_time = true;                          // else it coordinates nothing
   StorageTrouble storage = StorageTrouble::kNone;  // why nothing can be kept, if so
   bool has_new_filling = false;                    // a copy became filling since Fill last looked
@@ -214,6 +215,10 @@ class ShardCore {
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
   void set_skills(NodeId node, PeerSkills skills);
+  /// The most that a node's cluster clock is off now.
+  uint32_t clock_error_ms() const {
+    return std::max(config.clock_error_ms, measured_clock_error_ms);
+  }
   PeerSkills skills_of(NodeId node) const {
     const auto older = older_nodes_.find(node);
     return older == older_nodes_.end() ? PeerSkills{} : older->second;
@@ -221,7 +226,9 @@ class ShardCore {
   /// Whether an owner, up or not, is of a version that takes no looks.
   bool has_older_holder(uint16_t partition) const;
   /// What all owners in reach know.
-  PeerSkills shared_skills(uint16_t partition) const;
+  PeerSkills shared_skills(uint16_t partition) const {
+    return older_nodes_.empty() ? PeerSkills{} : skills_of_holders(partition);
+  }
   /// Of owners(), those believed up, this node among them.
   uint8_t owners_up(uint16_t partition) const { return reach_[partition].up; }
   /// Of the list before or after the partition's move; the same where it does not move.
@@ -361,6 +368,7 @@ class ShardCore {
   void quarantine(const KeyRef& key);
 
  private:
+  PeerSkills skills_of_holders(uint16_t partition) const;
   LargeRecordPorts copying_;
   static BudgetLimits budget_limits(const ShardConfig& config) {
     return {config.background_bytes_per_s / std::max<uint8_t>(1, config.shard_count),

@@ -37,6 +37,12 @@ struct ClockSetting {
   }
 };
 
+/// Another member's wall clock less this machine's.
+struct ClockReading {
+  int64_t difference_ms = 0;
+  int64_t unsure_ms = 0;  // it may be so much more or less: half the round trip
+};
+
 /// This node's reading of the cluster clock: its own wall clock plus an offset towards the median
 /// of the members it hears, itself included. Not thread-safe.
 class ClusterClock {
@@ -47,6 +53,8 @@ class ClusterClock {
   static constexpr int64_t kJumpMs = 1'000;
   /// Fewer clocks than this can't outvote a wrong one.
   static constexpr std::size_t kHeardMin = 3;
+  /// Clocks that are farther off are broken, and locks don't wait for them.
+  static constexpr int64_t kErrorMsMax = 5'000;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
 
   /// `offset_ms` as kept from the last run. The first round that may set it still jumps.
@@ -56,19 +64,27 @@ class ClusterClock {
   /// clock does not move the cluster's: the offset takes it up. Returns by how much it was set.
   int64_t follow(LocalTime now, std::size_t member_count);
 
-  /// Ends a round of probes. `differences_ms`: for each other member heard lately, its wall clock
-  /// less ours. `member_count` includes this node. True where the offset changed. Nothing changes
+  /// Ends a round of probes. `readings`: of each other member heard lately.
+  /// `member_count` includes this node. True where the offset changed. Nothing changes
   /// while fewer than a majority, or fewer than three clocks, are heard; but two of three that
   /// agree are enough.
-  bool end_round(std::span<const int64_t> differences_ms, std::size_t member_count);
+  bool end_round(std::span<const ClockReading> readings, std::size_t member_count);
 
   /// Whether a round has set the offset since the start.
   bool is_set() const { return is_set_; }
   const ClockSetting& setting() const { return setting_; }
   int64_t offset_ms() const { return setting_.offset_ms; }
+  /// How far the cluster clock of some member may be from this node's, as of the last round; 0
+  /// where a majority of the machines' clocks and one more agree (docs/design/founding.md).
+  uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
 
  private:
+  bool move_offset(std::span<const ClockReading> readings, std::size_t member_count);
+  int64_t farthest_median_ms(std::span<const ClockReading> readings,
+                             std::size_t member_count) const;
+
   ClockSetting setting_;
+  int64_t error_ms_ = 0;
   bool is_set_ = false;
 };
 

@@ -12,7 +12,7 @@ constexpr uint8_t kWholeFlag = 1;  // on the wire, so it never changes its meani
 
 void Liveness::set_members(const ClusterDocument& document, NodeId self, uint64_t prng_seed) {
   std::vector<MemberView> views;
-  std::vector<std::optional<int64_t>> differences;
+  std::vector<std::optional<ClockReading>> readings;
   std::vector<NodeId> others;
   for (const Member& member : document.members) {
     if (member.id == self) {
@@ -22,11 +22,11 @@ void Liveness::set_members(const ClusterDocument& document, NodeId self, uint64_
     views.push_back(known ? views_[*known] : MemberView{});
     views.back().id = member.id;
     views.back().peer_address = member.peer_address;
-    differences.push_back(known ? clock_differences_ms_[*known] : std::nullopt);
+    readings.push_back(known ? clock_readings_[*known] : std::nullopt);
     others.push_back(member.id);
   }
   views_ = std::move(views);
-  clock_differences_ms_ = std::move(differences);
+  clock_readings_ = std::move(readings);
   if (!swim_) {
     swim_.emplace(self, SwimConfig{}, prng_seed);
     set_whole(is_whole_);
@@ -105,7 +105,7 @@ void Liveness::refresh(LocalTime now) {
       view.ping_sent_ms = now.unix_ms;
     }
     if (!peer.is_up) {
-      clock_differences_ms_[i].reset();
+      clock_readings_[i].reset();
     }
   }
 }
@@ -121,30 +121,32 @@ void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix
   const uint64_t half_trip_ms = answer.round_trip_us / 2 / 1000;
   const uint64_t their_ms = std::min(their_unix_ms, ClusterClock::kUnixMsMax) + half_trip_ms;
   const uint64_t our_ms = std::min(now.unix_ms, ClusterClock::kUnixMsMax);
-  clock_differences_ms_[index] = static_cast<int64_t>(their_ms) - static_cast<int64_t>(our_ms);
+  clock_readings_[index] =
+      ClockReading{static_cast<int64_t>(their_ms) - static_cast<int64_t>(our_ms),
+                   static_cast<int64_t>(half_trip_ms) + 1};
 }
 
-std::vector<int64_t> Liveness::clock_differences_ms() const {
-  std::vector<int64_t> differences;
+std::vector<ClockReading> Liveness::clock_readings() const {
+  std::vector<ClockReading> readings;
   for (std::size_t i = 0; i < views_.size(); ++i) {
-    if (views_[i].is_up && clock_differences_ms_[i]) {
-      differences.push_back(*clock_differences_ms_[i]);
+    if (views_[i].is_up && clock_readings_[i]) {
+      readings.push_back(*clock_readings_[i]);
     }
   }
-  return differences;
+  return readings;
 }
 
 void Liveness::note_clock_step(int64_t step_ms) {
-  for (std::optional<int64_t>& difference_ms : clock_differences_ms_) {
-    if (difference_ms) {
-      *difference_ms -= step_ms;
+  for (std::optional<ClockReading>& reading : clock_readings_) {
+    if (reading) {
+      reading->difference_ms -= step_ms;
     }
   }
 }
 
 bool Liveness::has_heard_clocks() const {
   for (std::size_t i = 0; i < views_.size(); ++i) {
-    if (!clock_differences_ms_[i] && swim_->find(views_[i].id)->link != LinkState::kDown) {
+    if (!clock_readings_[i] && swim_->find(views_[i].id)->link != LinkState::kDown) {
       return false;
     }
   }

@@ -53,7 +53,7 @@ class Liveness {
   void clear_gossip();
 
   /// Wall clock of each member that is up and has answered since it turned up, less ours.
-  std::vector<int64_t> clock_differences_ms() const;
+  std::vector<ClockReading> clock_readings() const;
   /// This machine's wall clock was set by so much.
   void note_clock_step(int64_t step_ms);
   /// Whether each other member has told its clock or can't be reached, so that waiting brings no
@@ -78,7 +78,7 @@ class Liveness {
   std::optional<Swim> swim_;
   bool is_whole_ = false;
   std::vector<MemberView> views_;
-  std::vector<std::optional<int64_t>> clock_differences_ms_;  // beside views_
+  std::vector<std::optional<ClockReading>> clock_readings_;  // beside views_
 };
 
 }  // namespace kindred

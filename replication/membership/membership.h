@@ -126,6 +126,7 @@ class Membership {
   std::size_t members_up() const { return document_ ? liveness_.up_count() : 0; }
   uint64_t cluster_ms(LocalTime now) const { return clock_.setting().cluster_ms(now); }
   const ClockSetting& clock_setting() const { return clock_.setting(); }
+  uint32_t clock_error_ms() const { return clock_.error_ms(); }
   int64_t clock_offset_ms() const { return clock_.offset_ms(); }
   /// Whether cluster_ms() is the cluster's time, so that this node may serve clients: a lifetime
   /// that it reckoned before could be off by its own clock's error. It is once a majority's clocks
@@ -383,6 +384,7 @@ class Membership {
   int64_t stored_offset_ms_ = 0;
   uint64_t offset_stored_us_ = 0;
   bool is_offset_large_ = false;
+  bool is_error_large_ = false;
   bool knows_time_ = false;
   uint64_t time_awaited_until_us_ = 0;
   std::set<Address> unchecked_seeds_;  // no members; may turn out to be of another cluster

@@ -12,6 +12,7 @@ constexpr uint64_t kDocumentAskUs = 100'000;
 constexpr uint64_t kOffsetStoreUs = 60'000'000;
 constexpr int64_t kOffsetStoreMs = 10;
 constexpr int64_t kOffsetLargeMs = 500;
+constexpr uint32_t kErrorLargeMs = 250;
 constexpr uint64_t kStepsGatherUs = 200'000;
 
 bool is_valid(const Hello& hello) {
@@ -379,10 +380,19 @@ void Membership::check_seeds(LocalTime now) {
 
 void Membership::end_clock_round(LocalTime now) {
   follow_wall_clock(now);
-  if (clock_.end_round(liveness_.clock_differences_ms(), document_->members.size())) {
+  if (clock_.end_round(liveness_.clock_readings(), document_->members.size())) {
     note_offset(now);
   }
   follow_wall_clock(now);  // it may be set for the first time
+  if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
+    is_error_large_ = is_large;
+    ports_.log(
+        is_large ? LogLevel::kWarning : LogLevel::kNotice,
+        is_large
+            ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
+                  " ms, so locks are free twice that much after their end; run NTP on all machines"
+            : "The members' clocks agree again");
+  }
 }
 
 void Membership::follow_wall_clock(LocalTime now) {

@@ -81,6 +81,10 @@ class Shard {
   /// Membership::knows_time(). Before, what others pass on is refused, as lifetimes would be wrong.
   /// The driver itself submits nothing.
   void set_knows_time(bool knows_time) { core_.knows_time = knows_time; }
+  /// Membership::clock_error_ms(): a lock is free twice as long after its end.
+  void set_measured_clock_error(uint32_t error_ms) { core_.measured_clock_error_ms = error_ms; }
+  /// The same, and no less than is configured.
+  uint32_t clock_error_ms() const { return core_.clock_error_ms(); }
   /// What has become of the engine. While it is in trouble this node keeps nothing: it acknowledges
   /// no write and coordinates none that another replica can, and answers reads as before. Back from
   /// it, it must hold all that it acknowledged: an engine that may not is for another run.

@@ -31,7 +31,8 @@ void Draft::begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes
   command_begin_ = bytes_ = 0;
 }
 
-void Draft::allow_versions(Resolve resolve) {
+void Draft::allow_versions(Resolve resolve, size_t siblings_max) {
+  limits_.siblings_max = siblings_max;
   versions_.emplace(Dot{stamp_at_ms(time_.now_ms), kMadeUpActor}, time_, std::move(resolve));
 }
 
@@ -76,6 +77,7 @@ Outcome Draft::run_on_versions(const Step& step) {
   Outcome outcome = versions_->run(step.key, write_of(workspaces_[step.key], had_siblings),
                                    step.operation, limits_);
   workspaces_[step.key] = versions_->workspace(step.key);
+  bytes_ += workspaces_[step.key].copied_bytes();  // a resolver may have made them anew
   return outcome;
 }
 

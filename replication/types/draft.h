@@ -30,7 +30,7 @@ class Draft {
   void begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes_max);
   /// Steps may be on versions (is_of_versions()), until the next begin(). Before any add(). Their
   /// outcomes tell made-up dots, so all of them are kept: the owner tells the true ones.
-  void allow_versions(Resolve resolve);
+  void allow_versions(Resolve resolve, size_t siblings_max);
   /// What a read with kWantState and kWantResolved found, which holds its own bytes. `keyspace` may
   /// be null.
   void add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace);

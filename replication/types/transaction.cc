@@ -149,7 +149,9 @@ class ProgramRun {
         whole->code = OutcomeCode::kStorageFailed;
         return false;
       }
-      run_on_versions(action);
+      if (!run_on_versions(action)) {
+        return false;
+      }
     } else if (key.conflicting != 0) {
       whole->code = OutcomeCode::kConflict;
       whole->needed = 1;
@@ -185,14 +187,19 @@ class ProgramRun {
     bool has_siblings = true;  // no action has replaced them
   };
 
-  void run_on_versions(const TransactionProgram::Action& action) {
+  /// False where it is not as expected.
+  bool run_on_versions(const TransactionProgram::Action& action) {
+    Outcome outcome = versions_->run(action.key, take_write(action.key), action.operation, limits_);
+    if (!is_as_expected(action, outcome)) {
+      return false;
+    }
     const size_t before = outcomes_.size();
-    put_versions_outcome(
-        &outcomes_, versions_->run(action.key, take_write(action.key), action.operation, limits_));
+    put_versions_outcome(&outcomes_, std::move(outcome));
     workspaces_[action.key] = versions_->workspace(action.key);
     const Resolution& shown = *versions_->resolution(action.key);
     keys_[action.key] = {shown.is_open() ? shown.living() : 0};
     copied_ += outcomes_.size() - before + workspaces_[action.key].copied_bytes();
+    return true;
   }
 
   Mutation take_write(size_t key) {

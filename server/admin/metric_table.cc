@@ -178,6 +178,8 @@ constexpr MetricSpec kMetrics[] = {
      [](Figures f) { return number(f.node.members_down); }},
     {"kindred_clock_offset_seconds", kGauge, "clock_offset_ms", "The cluster clock less this machine's.",
      [](Figures f) { return number(f.node.clock_offset_ms) / 1e3; }},
+    {"kindred_clock_error_seconds", kGauge, "clock_error_ms", "How far the members' clocks disagree.",
+     [](Figures f) { return number(f.node.clock_error_ms) / 1e3; }},
     {"kindred_gossip_messages_sent_total", kCounter, "gossip_messages_sent", "Gossip messages sent.",
      [](Figures f) { return number(f.node.gossip.all_sent().messages); }},
     {"kindred_gossip_messages_received_total", kCounter, "gossip_messages_received", "Gossip messages received.",

@@ -34,7 +34,8 @@ constexpr std::string_view kSeveralLayers =
     "one partition; keys of a keyspace with an n of its own share none with others";
 constexpr std::string_view kNotAsOne =
     "EXECABORT Transaction discarded: after WATCH it must run as one, but it names keys of another "
-    "partition or database as it runs, is too large, or has HELLO or SCRIPT FLUSH";
+    "partition or database as it runs, is too large, or has HELLO, or a script behind AUTH, CLIENT "
+    "TRACKING, CLIENT CACHING or SCRIPT FLUSH";
 
 /// Larger queues run as one only after WATCH: one message carries them, and one step runs them.
 constexpr size_t kBytesAsOneMax = size_t{16} << 20;
@@ -349,7 +350,9 @@ QuorumSpec quorum_of_steps(SessionHub& hub, const KeyRef& key,
     read = std::max({read, given(own.r), own.pr});
     write = std::max({write, given(own.w), given(own.dw), own.pw});
     durable = std::max(durable, given(own.dw));
-    whole.timeout_ms = std::max(whole.timeout_ms, own.timeout_ms);
+    if (own.timeout_ms > std::max(whole.timeout_ms, hub.settings().request_timeout_ms)) {
+      whole.timeout_ms = own.timeout_ms;
+    }
   }
   const Keyspace* keyspace = hub.keyspace_of(key);
   const auto above = [](uint8_t asked, uint8_t of_keyspace, uint8_t of_node) {

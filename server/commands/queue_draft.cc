@@ -21,6 +21,15 @@ bool is_on_versions(const CommandSpec& spec) {
   return spec.group == "kindred";
 }
 
+bool is_script(const CommandSpec& spec) {
+  return is_on_keys(spec) && spec.group == "scripting";
+}
+
+bool matters_to_scripts(CommandId id) {
+  return id == CommandId::kAuth || id == CommandId::kClientTracking ||
+         id == CommandId::kClientCaching || id == CommandId::kScriptFlush;
+}
+
 }  // namespace
 
 QueueDraft::QueueDraft(SessionHub& hub, std::vector<KeyRef> keys, std::vector<WatchedKey> watched)
@@ -31,8 +40,10 @@ QueueDraft::QueueDraft(SessionHub& hub, std::vector<KeyRef> keys, std::vector<Wa
 
 bool QueueDraft::suits(const Transaction& transaction) {
   bool all_suit = true;
-  transaction.for_each([&all_suit](const CommandSpec& spec, const auto&) {
-    all_suit = all_suit && spec.id != CommandId::kHello && spec.id != CommandId::kScriptFlush;
+  bool takes_scripts = true;
+  transaction.for_each([&](const CommandSpec& spec, const auto&) {
+    all_suit = all_suit && spec.id != CommandId::kHello && (takes_scripts || !is_script(spec));
+    takes_scripts = takes_scripts && !matters_to_scripts(spec.id);
   });
   return all_suit;
 }
@@ -99,7 +110,7 @@ bool QueueDraft::run_next(Call& call) {
   const CommandSpec& spec = transaction.spec_of(next);
   args_.assign(transaction.args_of(next).begin(), transaction.args_of(next).end());
   if (is_on_keys(spec)) {
-    return spec.group == "scripting" ? start_script(call, spec) : run_command(call, spec);
+    return is_script(spec) ? start_script(call, spec) : run_command(call, spec);
   }
   // What has no key runs once all is written. These are needed before, and may run twice.
   if (spec.id == CommandId::kSelect || spec.id == CommandId::kScriptLoad) {
@@ -194,7 +205,7 @@ bool QueueDraft::keep(Call& call, Transaction::Drafted drafted) {
 }
 
 void QueueDraft::write(Call& call) {
-  Operation request = keys_.draft().transaction(has_lost_);
+  Operation request = keys_.draft().transaction(claim_.has_value());
   written_key_ = request.key.key;
   request.key.key = written_key_;
   request.quorum = quorum_of_steps(call.hub(), request.key, keys_.draft().steps());
@@ -204,15 +215,17 @@ void QueueDraft::write(Call& call) {
 }
 
 void QueueDraft::written(Call& call, const Outcome& outcome) {
+  const bool has_lost = outcome.code == OutcomeCode::kOk && !outcome.applied && !outcome.has_value;
+  if (has_lost && call.service().mono_us() - began_us_ <= kDraftingUsMax) {
+    return try_again(call);
+  }
+  release_claim(call);
   if (ends_as_one(call, outcome, !watched_.empty())) {
     return;
   }
   Transaction& transaction = call.session().transaction();
-  if (!outcome.applied && call.service().mono_us() - began_us_ <= kDraftingUsMax) {
-    has_lost_ = true;
-    read_keys(call);
-  } else if (outcome.applied && take_versions(outcome.value.bytes()) &&
-             keys_.publish(outcome.value.bytes())) {
+  if (outcome.applied && take_versions(outcome.value.bytes()) &&
+      keys_.publish(outcome.value.bytes())) {
     call.reply().array(transaction.size());
     transaction.set_drafted(std::move(drafted_));
     transaction.run(call.slot().suppressed);
@@ -221,6 +234,27 @@ void QueueDraft::written(Call& call, const Outcome& outcome) {
     call.error(outcome.applied ? error_text::kUnreadableAnswer
                                : "TRYAGAIN others write the transaction's keys faster than it "
                                  "runs, nothing was applied");
+  }
+}
+
+/// Scripts of its slot wait for it then, but only for so long: one that takes longer would never
+/// win.
+void QueueDraft::try_again(Call& call) {
+  if (watched_.empty() && claim_ && call.now_ms() > tried_ms_ + ScriptClaims::kHoldMs) {
+    release_claim(call);
+    return exec_apart(call, /*is_watched=*/false);
+  }
+  tried_ms_ = call.now_ms();
+  claim_ =
+      claim_.value_or(ScriptClaims::ticket(refs_.front().slot, began_ms_, call.hub().random()));
+  call.service().announce({.kind = Question::Kind::kClaim, .number = *claim_});
+  read_keys(call);
+}
+
+/// Where a try ends before it is sent, the claim ends by time.
+void QueueDraft::release_claim(Call& call) {
+  if (const auto ticket = std::exchange(claim_, std::nullopt)) {
+    call.service().announce({.kind = Question::Kind::kRelease, .number = *ticket});
   }
 }
 

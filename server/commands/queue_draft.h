@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,7 +23,8 @@ class QueueDraft final : public Stages {
   /// names or the queue.
   QueueDraft(SessionHub& hub, std::vector<KeyRef> keys, std::vector<WatchedKey> watched);
 
-  /// False where a command without keys changes what later ones answer: HELLO, SCRIPT FLUSH.
+  /// False where a command without keys changes what later ones do: HELLO; for scripts also AUTH,
+  /// CLIENT TRACKING, CLIENT CACHING and SCRIPT FLUSH.
   static bool suits(const Transaction& transaction);
 
   // These go to the script that is under way, if there is one.
@@ -55,14 +57,17 @@ class QueueDraft final : public Stages {
   bool keep(Call& call, Transaction::Drafted drafted);
   void write(Call& call);
   void written(Call& call, const Outcome& outcome);
+  void try_again(Call& call);
+  void release_claim(Call& call);
   bool take_versions(std::string_view outcomes);
 
   std::vector<KeyRef> refs_;
   std::vector<WatchedKey> watched_;
   std::deque<std::string> found_names_;  // of keys that commands named as they ran
   uint64_t began_us_ = 0;
-  bool has_lost_ = false;
-  std::string written_key_;  // the operation's, which may outlive the queue
+  std::optional<ScriptClaims::Ticket> claim_;  // once it has lost against other writes
+  uint64_t tried_ms_ = 0;                      // when it last began again
+  std::string written_key_;                    // the operation's, which may outlive the queue
 
   // Of one try.
   ScriptKeys keys_;

@@ -185,6 +185,10 @@ bool ScriptRun::run_on_keys(Call& call, const CommandSpec& spec) {
 
 /// Of a command that names no key.
 bool ScriptRun::run_beside_keys(Call& call, const CommandSpec& spec) {
+  if (is_of_queue_ && spec.has(CommandFlag::kReadonly) && keys_.has_written()) {
+    run_apart(call);  // KEYS and its like must see what the queue has written
+    return false;
+  }
   if (!spec.needs_cluster || !has_effect(spec)) {
     return run_at_node(spec);
   }

@@ -5,7 +5,7 @@
 namespace kindred {
 
 void ScriptKeys::begin(uint64_t now_ms) {
-  draft_.begin(now_ms, hub_.settings().clock_error_ms, hub_.settings().value_bytes_max());
+  draft_.begin(now_ms, hub_.service().clock_error_ms(), hub_.settings().value_bytes_max());
   specs_.clear();
 }
 
@@ -43,8 +43,8 @@ bool ScriptKeys::publish(std::string_view outcomes) {
   }
   bool is_as_seen = true;
   for (size_t i = 0; i < steps.size(); ++i) {
+    is_as_seen = is_as_seen && results[i].applied == steps[i].expected;
     if (!is_of_versions(steps[i].operation)) {  // else its command takes the outcome, and tells
-      is_as_seen = is_as_seen && results[i].applied == steps[i].expected;
       hub_.publish_action(*specs_[i], steps[i].operation, results[i]);
     }
   }

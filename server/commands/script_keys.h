@@ -19,7 +19,9 @@ class ScriptKeys final : public StepRunner {
   /// Knows no key any more, and nothing was written.
   void begin(uint64_t now_ms);
   /// See Draft.
-  void allow_versions() { draft_.allow_versions(resolve_by(hub_.service())); }
+  void allow_versions() {
+    draft_.allow_versions(resolve_by(hub_.service()), hub_.settings().siblings_max);
+  }
   [[nodiscard]] bool knows(std::string_view key) const { return draft_.place_of(key) < size(); }
   /// See Draft.
   void add(const KeyRef& key, const Outcome& read);

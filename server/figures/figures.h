@@ -103,6 +103,7 @@ struct NodeFigures {
   uint64_t members_up = 0;
   uint64_t members_down = 0;
   int64_t clock_offset_ms = 0;
+  uint32_t clock_error_ms = 0;
   uint64_t membership_rejected = 0;
   uint64_t uptime_s = 0;
   uint64_t startup_bytes = 0;  // in use before the first client came

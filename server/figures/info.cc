@@ -346,6 +346,7 @@ void kindred_section(const NodeFigures& figures, std::string* out) {
   line(out, "members_up", figures.members_up);
   line(out, "members_down", figures.members_down);
   line(out, "clock_offset_ms", std::to_string(figures.clock_offset_ms));
+  line(out, "clock_error_ms", std::to_string(figures.clock_error_ms));
   line(out, "gossip_messages_sent", figures.gossip.all_sent().messages);
   line(out, "gossip_messages_received", figures.gossip.all_received().messages);
   line(out, "gossip_bytes_sent", figures.gossip.all_sent().bytes);

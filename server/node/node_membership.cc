@@ -67,6 +67,7 @@ void Node::after_membership_step() {
   const ClockSetting& clock = membership_->clock_setting();
   shared_.clock_offset_ms.store(clock.offset_ms, std::memory_order_relaxed);
   shared_.clock_base_ms.store(clock.base_ms, std::memory_order_relaxed);
+  shared_.clock_error_ms.store(membership_->clock_error_ms(), std::memory_order_relaxed);
   if (document_ != nullptr) {
     tell_yielding();
     if (are_copies_known_) {

@@ -421,6 +421,7 @@ NodeFigures Node::figures(const WorkerFigures& sum) const {
     const Member* holder = document_->find_member(sum.shard.reap_held_up_by);
     figures.reap_held_up_by = holder != nullptr ? holder->name : std::string();
   }
+  figures.clock_error_ms = membership_->clock_error_ms();
   figures.clock_offset_ms = membership_->clock_offset_ms();
   figures.membership_rejected =
       membership_->metrics().foreign_messages + membership_->metrics().rejected_messages;

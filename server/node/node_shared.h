@@ -34,6 +34,7 @@ struct NodeShared {
   // A ClockSetting. Who reads one old half and one new gets the time by one of the two.
   std::atomic<int64_t> clock_offset_ms{0};
   std::atomic<int64_t> clock_base_ms{0};
+  std::atomic<uint32_t> clock_error_ms{0};  // as measured
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()

@@ -155,6 +155,10 @@ Now Worker::refresh_now() {
   const ClockSetting clock{shared_.clock_offset_ms.load(std::memory_order_relaxed),
                            shared_.clock_base_ms.load(std::memory_order_relaxed)};
   now_.cluster_ms = clock.cluster_ms({now_.mono_us, Loop::unix_ms()});
+  if (driver_) {
+    driver_->shard().set_measured_clock_error(
+        shared_.clock_error_ms.load(std::memory_order_relaxed));
+  }
   return now_;
 }
 
@@ -173,12 +177,12 @@ SessionSettings Worker::session_settings() const {
   settings.workers = setup_.worker_count;
   settings.read_quorum = static_cast<uint8_t>(config_->read_quorum);
   settings.durable_quorum = static_cast<uint8_t>(config_->durable_quorum);
+  settings.siblings_max = config_->max_siblings;
   settings.write_quorum = static_cast<uint8_t>(config_->write_quorum);
   settings.slow_log_us = config_->slowlog_log_slower_than_us;
   settings.slow_log_length_max = config_->slowlog_max_len;
   settings.request_timeout_ms = config_->request_timeout_ms;
   settings.busy_script_ms = config_->busy_reply_threshold_ms;
-  settings.clock_error_ms = ShardConfig{}.clock_error_ms;
   return settings;
 }
 

@@ -99,6 +99,10 @@ uint64_t WorkerService::last_save_s() {
   return worker_.shared().last_save_s.load(std::memory_order_relaxed);
 }
 
+uint32_t WorkerService::clock_error_ms() {
+  return worker_.driver() == nullptr ? 0 : worker_.driver()->shard().clock_error_ms();
+}
+
 bool WorkerService::resolve(std::string_view resolver, const KeyRef& key,
                             std::span<const std::string_view> values, std::string* resolved) {
   return worker_.driver() != nullptr && worker_.driver()->resolve(resolver, key, values, resolved);

@@ -29,6 +29,7 @@ class WorkerService final : public NodeService {
   void backup(ClientToken token, BackupRequest request) override;
   void save(ClientToken token, bool in_background) override;
   uint64_t last_save_s() override;
+  uint32_t clock_error_ms() override;
   bool resolve(std::string_view resolver, const KeyRef& key,
                std::span<const std::string_view> values, std::string* resolved) override;
   void change_users(ClientToken token, UserChange change) override;

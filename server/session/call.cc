@@ -139,7 +139,7 @@ bool Call::taken_by_transaction(const Operation& operation, OutcomeRenderer rend
 }
 
 void Call::submit(const Operation& operation, OutcomeRenderer render) {
-  if (taken_by_transaction(operation, render)) {
+  if (session_.transaction().is_under_way() && taken_by_transaction(operation, render)) {
     return;
   }
   const Access access = hub().access_of(operation);

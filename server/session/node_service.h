@@ -95,6 +95,8 @@ class NodeService {
   virtual void save(ClientToken token, bool in_background) = 0;
   /// When the last one was made, else when the node started (LASTSAVE). Unix seconds.
   virtual uint64_t last_save_s() = 0;
+  /// As Shard::clock_error_ms().
+  virtual uint32_t clock_error_ms() = 0;
   /// As ShardPorts::resolve().
   [[nodiscard]] virtual bool resolve(std::string_view resolver, const KeyRef& key,
                                      std::span<const std::string_view> values,

@@ -54,6 +54,7 @@ class OkService final : public NodeService {
     client_.status_done(token, "");
   }
   uint64_t last_save_s() override { return last_save_s_; }
+  uint32_t clock_error_ms() override { return 0; }
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
     return false;

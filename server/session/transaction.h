@@ -36,6 +36,8 @@ class Transaction {
   bool queueing() const { return state_ == State::kQueueing; }
   /// From EXEC until its last command is done.
   bool running() const { return state_ == State::kRunning; }
+  /// False where commands go to the node without further ado.
+  bool is_under_way() const { return state_ != State::kNone || runs_at_once(); }
   bool broken() const { return broken_; }
   size_t size() const { return commands_.size(); }
   size_t queued_bytes() const { return queued_bytes_; }

@@ -1,4 +1,4 @@
-"""A machine's wall clock is set while its node runs."""
+"""A machine's wall clock is wrong, or is set while its node runs."""
 
 import glob
 import pathlib
@@ -14,12 +14,12 @@ HOUR_S = 3600
 
 
 class ClocksTest(unittest.TestCase):
-    def setUp(self):
+    def start(self, nodes, ahead_s):
         folder = tempfile.TemporaryDirectory(prefix="kindred-clock-")
         self.addCleanup(folder.cleanup)
         self.setting = pathlib.Path(folder.name) / "offset"
-        self.set_clock(0)
-        self.cluster = Cluster(3, {"storage-engine": "memory"})
+        self.set_clock(ahead_s)
+        self.cluster = Cluster(nodes, {"storage-engine": "memory"})
         self.addCleanup(self.cluster.destroy)
         [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
         self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}", "FAKETIME_NO_CACHE=1",
@@ -34,7 +34,21 @@ class ClocksTest(unittest.TestCase):
         aside.write_text(f"{ahead_s:+d}\n")
         aside.replace(self.setting)
 
+    def test_a_lock_lasts_its_time_where_two_members_disagree(self):
+        self.start(2, ahead_s=2)
+        fast, slow = self.clients
+        wait_until(lambda: all(client.info("kindred")["clock_error_ms"] > 1500 for client in self.clients), 30,
+                   "both have measured it")
+        locks = [f"lock:{number}" for number in range(10)]  # some are served by each node
+        began = time.monotonic()
+        taken = [lock for lock in locks if slow.set(lock, "mine", nx=True, px=3000)]
+        self.assertEqual(taken, locks)
+        wait_until(lambda: any(fast.set(lock, "yours", nx=True) for lock in locks), 30, "one is free")
+        self.assertGreater(time.monotonic() - began, 3)
+        self.assertIn("clocks disagree", self.cluster.nodes[0].log())
+
     def test_locks_and_lifetimes_stay_as_they_are(self):
+        self.start(3, ahead_s=0)
         first = self.clients[0]
         locks = [f"lock:{number}" for number in range(30)]  # some are served by each node
         for lock in locks:

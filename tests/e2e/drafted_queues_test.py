@@ -28,7 +28,7 @@ def execute(client, *commands, watch=None):
 class DraftedQueuesTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3, {"workers": 2, "request-timeout-ms": 10000})
+        cls.cluster = Cluster(3, {"workers": 2, "request-timeout-ms": 10000, "max-siblings": 2})
         cls.addClassCleanup(cls.cluster.destroy)
         cls.cluster.start()
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
@@ -133,6 +133,35 @@ class DraftedQueuesTest(unittest.TestCase):
         self.other.execute_command("DPUT", "{i}v", context, "after")  # the context is the owner's
         self.assertEqual(self.other.execute_command("DGET", "{i}v")[1], [b"before", b"after"])
 
+    def test_a_version_that_is_refused_is_seen_by_nobody(self):
+        for value in ("first", "second"):
+            self.mine.execute_command("DPUT", "{l}v", "", value)
+        refused, seen = execute(self.mine, ("DPUT", "{l}v", "", "third"),
+                                ("EVAL", "return redis.call('GET', KEYS[1])", 1, "{l}v"))
+        self.assertIsInstance(refused, redis.ResponseError)
+        self.assertEqual(seen, b"second")
+
+    def test_a_script_finds_the_keys_that_its_queue_has_written(self):
+        replies = execute(self.mine, ("SET", "{m}1", 1), ("EVAL", "return redis.call('KEYS', '{m}*')", 0))
+        self.assertEqual(replies, [b"OK", [b"{m}1"]])
+
+    def test_a_long_queue_is_not_starved_by_short_scripts(self):
+        slow = "for i = 1, ARGV[1] do end return redis.call('INCR', KEYS[1])"
+        done = threading.Event()
+
+        def disturb():
+            while not done.is_set():
+                self.other.eval(slow, 1, "n", 1)
+
+        disturber = threading.Thread(target=disturb)
+        disturber.start()
+        try:
+            for loops in (50_000, 1_000_000):  # within what a claim holds, and beyond
+                self.assertEqual(len(execute(self.mine, *[("EVAL", slow, 1, "n", loops)] * 100)), 100)
+        finally:
+            done.set()
+            disturber.join()
+
     def test_copies_are_asked_once_all_is_written(self):
         for beside in (("GET", "j"), ("EVAL", "return 1", 1, "j")):
             self.mine.delete("j")
@@ -146,7 +175,7 @@ class DraftedQueuesTest(unittest.TestCase):
         self.cluster.nodes[2].kill()
         wait_until(lambda: self.mine.info("all")["members_up"] == 2, 30, "the node is taken for down")
         for beside in (("INCR", "{k}n"), ("EVAL", ADD, 1, "{k}n", 1)):
-            self.mine.delete("{k}n")
+            self.mine.delete("{k}n", "{k}v")
             with self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS"):
                 execute(self.mine, ("DPUT", "{k}v", "", "v", "W", 3), beside, watch="{k}n")
             self.assertIsNone(self.other.get("{k}n"))

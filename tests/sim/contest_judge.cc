@@ -20,8 +20,15 @@ int64_t adds(const Call& call) {
   return call.effects.size() == 1 && effect.kind == Effect::Kind::kAdd ? effect.value : 0;
 }
 
-/// A plain SET that meets a higher stamp is written again above it, and may show both times.
+/// GETDEL, which takes a lock whoever has it by then.
+bool removes_blindly(const Call& call) {
+  return call.effects.size() == 2 && call.effects.front().kind == Effect::Kind::kRead &&
+         call.effects.back().kind == Effect::Kind::kDelete;
+}
+
+/// A plain SET that meets a higher stamp is written again above it, and may show each time.
 std::vector<Call> with_repeats(std::vector<Call> calls) {
+  constexpr size_t kRepeatsMax = 3;
   const size_t count = calls.size();
   for (size_t i = 0; i < count; ++i) {
     const Effect& effect = calls[i].effects.front();
@@ -29,16 +36,17 @@ std::vector<Call> with_repeats(std::vector<Call> calls) {
       Call again = calls[i];
       again.latest_us = again.ended_us;
       again.ended_us = Call::kNever;
-      calls.push_back(std::move(again));
+      calls.insert(calls.end(), kRepeatsMax, again);
     }
   }
   return calls;
 }
 
-/// What the slowest and the fastest node that serves take for the cluster's time.
+/// What the slowest and the fastest node that serves take for the cluster's time; the fastest may
+/// have jumped back since.
 std::pair<uint64_t, uint64_t> clocks_ms(SimCluster& cluster) {
   uint64_t first_ms = std::numeric_limits<uint64_t>::max();
-  uint64_t last_ms = 0;
+  uint64_t last_ms = cluster.oracle().highest_clock_ms();
   for (SimNode* node : cluster.members()) {
     if (node->is_ready()) {
       first_ms = std::min(first_ms, node->now().cluster_ms);
@@ -81,10 +89,12 @@ ContestJudge::ContestJudge(SimCluster& cluster)
 
 void ContestJudge::begins(size_t contest, const Call& call) {
   books_[contest].may_be_added += adds(call);
+  books_[contest].blind_removals += removes_blindly(call) ? 1 : 0;
 }
 
 void ContestJudge::refused(size_t contest, const Call& call) {
   books_[contest].may_be_added -= adds(call);
+  books_[contest].blind_removals -= removes_blindly(call) ? 1 : 0;
 }
 
 void ContestJudge::ended(size_t contest, Call call) {
@@ -92,6 +102,12 @@ void ContestJudge::ended(size_t contest, Call call) {
   if (call.is_known()) {
     book.added += adds(call);
     check_counter(contest, call);
+  }
+  if (call.is_known() && removes_blindly(call)) {
+    --book.blind_removals;
+    if (book.owner && call.effects.front().told == book.owner->taken.effects.front().value) {
+      book.owner.reset();
+    }
   }
   book.calls.push_back(std::move(call));
 }
@@ -124,7 +140,8 @@ void ContestJudge::took(size_t contest, const Call& call, uint64_t over_ms) {
   if (clocks_ms(cluster_).second >= over_ms) {
     return;  // it was told too late to own anything
   }
-  if (const uint64_t left = owner ? left_ms(owner->over_ms) : 0; left != 0) {
+  if (const uint64_t left = owner ? left_ms(owner->over_ms) : 0;
+      left != 0 && !may_be_taken_away(contest)) {
     cluster_.oracle().fail("a lock has two owners" + named(contest) + describe(owner->taken) +
                            ", its own for " + std::to_string(left) + " ms more\n    " +
                            describe(call));
@@ -139,10 +156,22 @@ void ContestJudge::gives_back(size_t contest, uint32_t client) {
   }
 }
 
+/// By a GETDEL that came too late. Each explains one loss.
+bool ContestJudge::may_be_taken_away(size_t contest) {
+  Book& book = books_[contest];
+  if (book.blind_removals <= 0) {
+    return false;
+  }
+  --book.blind_removals;
+  book.owner.reset();
+  return true;
+}
+
 /// A read goes by the clock of the node that it is asked at.
 void ContestJudge::lost(size_t contest, const Call& call, std::optional<int64_t> shown) {
   const std::optional<Owner>& owner = books_[contest].owner;
-  if (owner && owner->taken.client == call.client && clocks_ms(cluster_).second < owner->over_ms) {
+  if (owner && owner->taken.client == call.client && clocks_ms(cluster_).second < owner->over_ms &&
+      !may_be_taken_away(contest)) {
     cluster_.oracle().fail("a lock was lost before its time: there is " +
                            (shown ? std::to_string(*shown) : "nothing") + named(contest) +
                            describe(owner->taken) + "\n    " + describe(call));
@@ -274,10 +303,17 @@ void ContestJudge::check() {
       effect.told = books_[i].left[key];
       look.effects.push_back(effect);
     }
+    for (Call& call : books_[i].calls) {
+      call.taken_us = call.is_known() ? 0 : cluster_.oracle().write(call.write).taken_us;
+    }
     books_[i].calls.push_back(look);
+    // One node's clock sets an end, and another's finds it over.
+    const uint64_t error_ms = cluster_.oracle().clock_error_ms_max() +
+                              cluster_.oracle().lock_delay_ms_max() +
+                              static_cast<uint64_t>(cluster_.plan().clock_skew_ms_max);
     const OrderFound found =
         find_order(with_repeats(books_[i].calls), static_cast<uint32_t>(books_[i].left.size()),
-                   cluster_.oracle().clock_error_ms_max() * 1000);
+                   error_ms * 1000);
     if (found.verdict == OrderFound::Verdict::kTooMany) {
       cluster_.probes().add("order_given_up");
     } else if (found.verdict == OrderFound::Verdict::kUnexplained) {

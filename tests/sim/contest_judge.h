@@ -62,6 +62,7 @@ class ContestJudge {
     std::vector<Call> calls;
     std::map<int64_t, Call> by_answer;  // INCRs of a plain counter
     std::optional<Owner> owner;
+    int64_t blind_removals = 0;                // GETDELs that are under way, or of unknown outcome
     int64_t added = 0;                         // to accounts, acknowledged
     int64_t may_be_added = 0;                  // the same with what is open or unknown
     std::vector<std::optional<int64_t>> left;  // at the end, by key
@@ -74,6 +75,7 @@ class ContestJudge {
 
   /// How long a lock is its owner's yet.
   uint64_t left_ms(uint64_t over_ms);
+  bool may_be_taken_away(size_t contest);
   void check_counter(size_t contest, const Call& call);
   void check_ranked(size_t contest, const State& state, uint64_t now_ms);
   void check_counted(size_t contest, const State& state, uint64_t now_ms);

@@ -168,11 +168,13 @@ class SimNode final : public MembershipPorts {
   NodeRecord boot();
   template <typename Step>
   void step_membership(Step step) {
+    note_clock();
     in_membership_step_ = true;
     step(*membership_, local_time());
     in_membership_step_ = false;
     after_membership_step();
   }
+  void note_clock();
   void after_membership_step();
   void arm_timer();
   void install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterDocument>& document,

@@ -115,10 +115,18 @@ void SimNode::start() {
       [&](Membership& membership, LocalTime now) { membership.start(std::move(record), now); });
 }
 
+void SimNode::note_clock() {
+  if (is_serving()) {
+    cluster_.oracle().note_clock(now().cluster_ms);
+  }
+}
+
 void SimNode::after_membership_step() {
+  cluster_.oracle().note_clock_error(membership_->clock_error_ms());
   for (const auto& host : shards_) {
     if (host != nullptr) {
       host->shard().set_knows_time(membership_->knows_time());
+      host->shard().set_measured_clock_error(membership_->clock_error_ms());
     }
   }
   if (is_ready()) {

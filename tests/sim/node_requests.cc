@@ -43,7 +43,8 @@ void SimNode::take(ClientToken token, Request request) {
   }
   if (request.lives_ms != 0) {
     request.operation.expire_at_ms = now().cluster_ms + request.lives_ms;
-    cluster_.oracle().set_expiry(request.write, request.operation.expire_at_ms);
+    cluster_.oracle().set_expiry(request.write, request.operation.expire_at_ms,
+                                 cluster_.queue().now_us());
   }
   if (routing_ != nullptr && request.is_by_name) {
     return routing_->submit(token, request.operation);

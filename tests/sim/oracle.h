@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <map>
@@ -41,6 +42,7 @@ struct Write {
   bool is_strict = true;       // primaries alone met its quorum
   int64_t integer = 0;         // what an INCR returned
   uint64_t expire_at_ms = 0;   // as the node that took the request worked it out; 0: never
+  uint64_t taken_us = 0;       // when its node worked that out
   Knowledge past;              // DPUT, DDEL: what the client's context had met
   Knowledge direct;            // DPUT, DDEL: the versions that the client had been shown
   std::vector<uint32_t> dots;  // that stand for it
@@ -137,7 +139,8 @@ class Oracle {
   void end_scan(const ScanCheck& check);
 
   /// A request with an expiry time reached its first node.
-  void set_expiry(uint32_t number, uint64_t expire_at_ms) {
+  void set_expiry(uint32_t number, uint64_t expire_at_ms, uint64_t now_us) {
+    writes_[number].taken_us = now_us;
     writes_[number].expire_at_ms = expire_at_ms;
   }
   void check_copies(uint32_t number, const CopiesSeen& copies);
@@ -156,6 +159,16 @@ class Oracle {
 
   /// How wrong a node's cluster clock may be.
   uint64_t clock_error_ms_max() const;
+  /// What a node has measured, for twice of which it keeps locks beyond their end.
+  void note_clock_error(uint64_t error_ms) {
+    lock_delay_ms_max_ = std::max(lock_delay_ms_max_, 2 * error_ms);
+  }
+  /// What a node that serves takes for the cluster's time. It may jump back afterwards.
+  void note_clock(uint64_t cluster_ms) {
+    highest_clock_ms_ = std::max(highest_clock_ms_, cluster_ms);
+  }
+  uint64_t highest_clock_ms() const { return highest_clock_ms_; }
+  uint64_t lock_delay_ms_max() const { return lock_delay_ms_max_; }
 
   /// From now on two nodes may coordinate read-modify-writes of one key at once.
   void disturbed() { is_calm_ = false; }
@@ -215,6 +228,8 @@ class Oracle {
   std::vector<Flush> flushes_;
   std::map<Stamp, uint64_t> flush_stamps_;  // when a flush above it was acknowledged
   bool is_calm_ = true;
+  uint64_t lock_delay_ms_max_ = 0;
+  uint64_t highest_clock_ms_ = 0;
   uint64_t acked_ = 0;
   uint64_t siblings_max_ = 0;
 };

@@ -13,6 +13,10 @@ constexpr uint32_t kNoLimit = std::numeric_limits<uint32_t>::max();
 /// What has no answer has stopped running after so long.
 constexpr uint64_t kUnknownRunsUs = 5'000'000;
 
+uint64_t stopped_us(const Call& unknown) {
+  return std::max(unknown.began_us, unknown.taken_us) + kUnknownRunsUs;
+}
+
 /// One key as a single server would hold it.
 struct Cell {
   std::optional<int64_t> value;
@@ -119,7 +123,8 @@ bool Search::may_have_shown(const Call& looked) const {
   return !looked.is_last && std::any_of(calls_.begin(), calls_.end(), [&](const Call& call) {
     const uint64_t lives_us = call.effects.front().lives_us;
     const bool is_over =
-        lives_us != 0 && call.began_us + 2 * (lives_us + error_us_) < looked.began_us;
+        lives_us != 0 &&
+        std::max(call.began_us, call.taken_us) + 2 * (lives_us + error_us_) < looked.began_us;
     return !call.is_known() && call.writes() && call.began_us < looked.ended_us && !is_over;
   });
 }
@@ -130,7 +135,7 @@ void Search::let_live(Cell& cell, const Call& call, uint64_t lives_us) const {
     return;
   }
   // The node that it came to set the end by its clock, while the call ran.
-  const uint64_t ended_us = call.is_known() ? call.ended_us : call.began_us + kUnknownRunsUs;
+  const uint64_t ended_us = call.is_known() ? call.ended_us : stopped_us(call);
   const uint64_t from_us = call.began_us + lives_us;
   cell.over_from_us = from_us - std::min(from_us, error_us_);
   cell.over_by_us = ended_us + lives_us + error_us_;
@@ -215,7 +220,7 @@ std::vector<Choice> Search::choices(const Place& place) const {
   for (auto i = static_cast<uint32_t>(groups_.size()); i-- != 0;) {
     const Group& group = groups_[i];
     const uint64_t lives_us = group.call->effects.front().lives_us;
-    if (lives_us != 0 && group.call->began_us + lives_us + error_us_ + kUnknownRunsUs < newest_us) {
+    if (lives_us != 0 && stopped_us(*group.call) + lives_us + error_us_ < newest_us) {
       continue;  // it would be over at once
     }
     const auto begun = std::upper_bound(group.began_us.begin(), group.began_us.end(), until_us);

@@ -44,6 +44,7 @@ struct Call {
   uint64_t began_us = 0;
   uint64_t ended_us = kNever;  // kNever: its outcome is unknown, it may happen at any time or never
   uint64_t latest_us = kNever;  // of one that may happen or not: not once what began later has
+  uint64_t taken_us = 0;        // by its node, which may have been halted; 0: as it began
   bool is_last = false;         // it sees what is left, once nothing is under way
   std::vector<Effect> effects;
   std::string dot;  // for people

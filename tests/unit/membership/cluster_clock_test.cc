@@ -10,12 +10,56 @@
 namespace kindred::membership_test {
 namespace {
 
+std::vector<ClockReading> readings(const std::vector<int64_t>& differences_ms,
+                                   int64_t unsure_ms = 0) {
+  std::vector<ClockReading> all;
+  all.reserve(differences_ms.size());
+  for (const int64_t difference_ms : differences_ms) {
+    all.push_back({difference_ms, unsure_ms});
+  }
+  return all;
+}
+
+uint32_t error_ms_of(const std::vector<int64_t>& differences_ms, int64_t unsure_ms = 0) {
+  ClusterClock clock;
+  clock.end_round(readings(differences_ms, unsure_ms), differences_ms.size() + 1);
+  return clock.error_ms();
+}
+
+TEST(ClusterClock, OneWrongClockAmongThreeOrMoreIsNoError) {
+  EXPECT_EQ(error_ms_of({0, 60'000}), 0U);
+  EXPECT_EQ(error_ms_of({60'000, 60'000}), 0U) << "this one";
+  EXPECT_EQ(error_ms_of({0, 0, -60'000}), 0U);
+  EXPECT_EQ(error_ms_of({0, 0, 0, 60'000}), 0U);
+}
+
+TEST(ClusterClock, ItsErrorIsHowFarTheMedianOfAnotherMajorityMayBe) {
+  EXPECT_EQ(error_ms_of({-900, -300, 200, 700}), 300U);
+  EXPECT_EQ(error_ms_of({400}), 400U) << "each of two goes by its own";
+  EXPECT_EQ(error_ms_of({3'600'000}), ClusterClock::kErrorMsMax);
+}
+
+TEST(ClusterClock, SlowAnswersAreNoError) {
+  EXPECT_EQ(error_ms_of({-90, -80, 70, 60}, /*unsure_ms=*/100), 0U);
+}
+
+TEST(ClusterClock, ItsErrorLastsWhileOthersMayStillBeOnTheirWay) {
+  ClusterClock clock;
+  clock.end_round(readings({0, 0}), 3);
+  clock.end_round(readings({2'000, 2'000}), 3);
+  EXPECT_EQ(clock.error_ms(), 2'000U) << "it has jumped";
+  clock.end_round({}, 3);
+  EXPECT_EQ(clock.error_ms(), 2'000U) << "nothing is known";
+  clock.end_round(readings({2'000, 2'000}), 3);
+  EXPECT_EQ(clock.error_ms(), 2'000 - ClusterClock::kSlewMsMax);
+}
+
 TEST(ClusterClock, JumpsOnceThenSlews) {
   ClusterClock clock;
-  const std::vector<int64_t> first = {900, 1'000};
+  const auto first = readings({900, 1'000});
   EXPECT_TRUE(clock.end_round(first, 3));
   EXPECT_EQ(clock.offset_ms(), 900);
-  const std::vector<int64_t> second = {1'000, 1'000};
+  const auto second = readings({1'000, 1'000});
   EXPECT_TRUE(clock.end_round(second, 3));
   EXPECT_EQ(clock.offset_ms(), 905);
   EXPECT_EQ(clock.setting().cluster_ms({0, 10'000}), 10'905u);
@@ -24,8 +68,8 @@ TEST(ClusterClock, JumpsOnceThenSlews) {
 TEST(ClusterClock, StandsStillWithoutAMajorityOfAtLeastThree) {
   ClusterClock clock;
   clock.restore(40);
-  const std::vector<int64_t> one = {900};
-  const std::vector<int64_t> two = {900, 900};
+  const auto one = readings({900});
+  const auto two = readings({900, 900});
   EXPECT_FALSE(clock.end_round({}, 1));
   EXPECT_FALSE(clock.end_round(one, 2));
   EXPECT_FALSE(clock.end_round(one, 3));
@@ -103,7 +147,7 @@ TEST_F(WrongClock, AllFollowOnceMostClocksWereSet) {
 // The monotonic clock stands still while a machine sleeps: that looks like a step.
 TEST(ClusterClock, IsSetRightAfterASleepByOneOtherOfThree) {
   ClusterClock clock;
-  const std::vector<int64_t> others = {0, 0};
+  const auto others = readings({0, 0});
   clock.end_round(others, 3);
   clock.follow({0, 10'000}, 3);
   clock.follow({0, 90'000}, 3);
@@ -113,7 +157,7 @@ TEST(ClusterClock, IsSetRightAfterASleepByOneOtherOfThree) {
 
 TEST(ClusterClock, GoesByTheWallClockWhereTooFewCouldTellBetter) {
   ClusterClock clock;
-  const std::vector<int64_t> others = {0, 0};
+  const auto others = readings({0, 0});
   clock.end_round(others, 3);
   clock.follow({0, 10'000}, 3);
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 10'000u);

@@ -180,13 +180,16 @@ TEST_F(LivenessAlone, WhoWasJustTakenInIsDownOnceItsLinkBreaks) {
 TEST_F(LivenessAlone, AnAnswerTellsItsSendersClock) {
   ask_and_answer(2);
   EXPECT_EQ(liveness_.up_count(), 2u);
-  EXPECT_EQ(liveness_.clock_differences_ms(), std::vector<int64_t>{kAheadMs - 1});
+  const std::vector<ClockReading> readings = liveness_.clock_readings();
+  ASSERT_EQ(readings.size(), 1U);
+  EXPECT_EQ(readings[0].difference_ms, kAheadMs - 1);
+  EXPECT_EQ(readings[0].unsure_ms, 2) << "half the round trip, and what is rounded off";
 }
 
 TEST_F(LivenessAlone, AnAnswerThatThisNodeSleptThroughTellsNoClock) {
   ask_and_answer(40'000);
   EXPECT_EQ(liveness_.up_count(), 2u);
-  EXPECT_TRUE(liveness_.clock_differences_ms().empty());
+  EXPECT_TRUE(liveness_.clock_readings().empty());
 }
 
 }  // namespace

@@ -261,6 +261,19 @@ TEST(Modify, ALockIsFreeOnceItIsSoByEveryClock) {
   EXPECT_TRUE(node.outcome(node.submit(other)).applied);
 }
 
+TEST(Modify, ALockWaitsForClocksThatWereFoundToBeOff) {
+  Node node({1});
+  node.shard().set_measured_clock_error(400);
+  Operation take = set_if_absent("mine");
+  take.expire_at_ms = node.now.cluster_ms + 100;
+  EXPECT_TRUE(node.outcome(node.submit(take)).applied);
+  const Operation other = set_if_absent("other");
+  node.now.cluster_ms += 895;
+  EXPECT_FALSE(node.outcome(node.submit(other)).applied);
+  node.now.cluster_ms += 10;
+  EXPECT_TRUE(node.outcome(node.submit(other)).applied);
+}
+
 TEST(Modify, AnEndThatIsMovedAfterItHasComeIsUnknown) {
   Node node;
   State held = number(node, "v");

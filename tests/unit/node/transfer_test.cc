@@ -209,6 +209,24 @@ TEST_F(Arrival, IsFillingWhereTheDocumentComesOnBeforeItIsWhole) {
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
 }
 
+TEST_F(Arrival, CountsNoStoreOfAFillThatWasGivenUp) {
+  node.ports.store_status = StoreStatus::kPending;
+  node.pass_ms(5);
+  fill_from(2);
+  ASSERT_EQ(node.ports.stores.size(), 1U);
+  node.ports.store_status = StoreStatus::kDone;
+  node.reown({2, 3, 4}, kMoved + 1);
+  node.move(move_to({1, 3, 4}), kMoved + 2);
+  node.pass_ms(5);
+  node.shard().stored(node.ports.stores[0].token, true, node.now);
+  for (int source = 0; source < 2; ++source) {
+    const std::vector<Sent> asked = range_requests(node);
+    ASSERT_EQ(asked.size(), 1U);
+    answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, true);
+  }
+  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+}
+
 TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
   node.reown({2, 3, 4}, kMoved + 1);
   EXPECT_EQ(node.copy_state(), CopyState::kDeparting);

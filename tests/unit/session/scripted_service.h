@@ -104,6 +104,7 @@ class ScriptedService final : public NodeService {
   }
   std::vector<std::pair<ClientToken, bool>>& saves() { return saves_; }
   uint64_t last_save_s() override { return 1'700'000'000; }
+  uint32_t clock_error_ms() override { return 10; }
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
     return false;

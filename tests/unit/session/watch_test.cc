@@ -393,7 +393,7 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
 TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
   const std::string one_after_another[] = {
       line("SET {t}a 1"), line("SET {t}a 1") + line("SET other 1"),
-      line("SET {t}a 1") + line("DGET {t}b R 1"),
+      line("SET {t}a 1") + line("SCRIPT FLUSH") + line("EVAL return 1 {t}b"),
       line("SET {t}a 1") + line("SET {t}b 1") + line("KEYS *"),
       request({"SET", "{t}a", std::string(17'000'000, 'v')}) + line("SET {t}b 1")};
   for (const std::string& queue : one_after_another) {
