@@ -151,7 +151,10 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     }
     return;
   }
-  note_directory(gossip.sender.node, gossip.sender.directory, now);
+  // What was long on its way may be of the directory that a document has replaced since.
+  if (number_of(gossip.version) >= kindred::number_of(*document_)) {
+    note_directory(gossip.sender.node, gossip.sender.directory, now);
+  }
   SwimEffects effects;
   follow_wall_clock(now);
   liveness_.receive(gossip, now, &effects);

@@ -372,6 +372,23 @@ TEST_F(RingChanges, AWipedMemberIsReadmittedAndVotesAgain) {
   EXPECT_EQ(world_.change_outcome(0, asked), "ok") << "the readmitted one makes the majority";
 }
 
+TEST_F(RingChanges, LateGossipOfALostDirectoryTakesNoVoteAway) {
+  found(3);
+  Gossip late;
+  late.sender = world_.sender(2);
+  late.version.generation = document(2).generation;
+  late.version.epoch = document(2).epoch;
+  world_.wipe(2);
+  world_.start(2);
+  const auto listed = [&] { return document(0).find_member(late.sender.node)->directory; };
+  ASSERT_TRUE(world_.run_until([&] { return listed() != late.sender.directory; }, 5'000));
+  world_.hang(2, true);
+  world_.run_ms(100);
+  world_.inject(0, World::address(2), late);
+  world_.run_ms(3'000);
+  EXPECT_NE(listed(), late.sender.directory);
+}
+
 TEST_F(RingChanges, AWipedMemberDoesNotVoteBeforeItIsReadmitted) {
   found(3);
   world_.crash(1);
