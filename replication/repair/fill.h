@@ -41,7 +41,7 @@ class Fill {
  private:
   /// One page under way from one source.
   struct PartitionFill {
-    uint64_t number = 0;  // a later fill of the partition has another
+    uint64_t number = 0;                        // a later fill of the partition has another
     boost::container::flat_set<NodeId> merged;  // sources read to their end, whole all along
     std::map<NodeId, uint64_t> merged_filling;  // those that were not: asked again from then
     Epoch epoch = 0;                            // under which they were read

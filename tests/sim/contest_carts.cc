@@ -80,12 +80,10 @@ class CartClient final : public ContestClient {
     Request request = on(contest, 0, OpKind::kModify,
                          lives_ms == 0 ? Modification::kPersist : Modification::kExpire);
     request.lives_ms = lives_ms;
-    request_on(
-        contest, std::move(request),
-        [this, contest](const Call& call, const Reply& reply) {
-          judge_.cart(contest).ended({call, 0, !call.is_known() || reply.outcome.applied,
-                                      stamp_unix_ms(reply.outcome.dot.stamp)});
-        });
+    request_on(contest, std::move(request), [this, contest](const Call& call, const Reply& reply) {
+      judge_.cart(contest).ended({call, 0, !call.is_known() || reply.outcome.applied,
+                                  stamp_unix_ms(reply.outcome.dot.stamp)});
+    });
   }
 
   void request_on(size_t contest, Request request, Done done) {
