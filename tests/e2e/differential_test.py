@@ -34,6 +34,17 @@ class DifferentialTest(unittest.TestCase):
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 3, kind=LargeCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
 
+    def test_sums_of_scores_are_redis_sums(self):
+        """Random commands meet these about once in a million."""
+        commands = [line.encode().split() for line in (
+            "ZADD large 9007199254740992 m 0 zero 5 other", "ZADD small 1 m", "ZADD endless inf m 1 other",
+            "ZUNION 3 large small small WITHSCORES", "ZINTER 3 large small small WITHSCORES",
+            "ZUNION 1 large WEIGHTS -1 WITHSCORES", "ZINTER 2 small endless WEIGHTS 1 0 WITHSCORES")]
+        ours, theirs = Server(self.cluster.ports[0], 2), Server(self.redis_port, 2)
+        for server in (ours, theirs):
+            self.addCleanup(server.close)
+        self.assertEqual(ours.ask(commands), theirs.ask(commands))
+
     def test_random_commands_run_as_one_after_watch(self):
         servers = [Server(port, 2) for port in (self.cluster.ports[0], self.redis_port)]
         for server in servers:
