@@ -2,6 +2,8 @@
 
 MARK = b"mark of the events"
 CLASSES = b"EA"
+# Each key of these is a request of its own. They run side by side, so only each key's events have an order.
+OF_INDEPENDENT_KEYS = {b"DEL", b"UNLINK", b"MSET", b"MSETNX", b"XREADGROUP"}
 
 
 class Events:
@@ -22,7 +24,10 @@ class Events:
         while True:
             _, (_, _, (_, channel), (_, key)) = self._listener.read()
             if key == MARK and channel.endswith(b":set"):
-                # One text, which no way of comparing replies sorts.
-                return (b"+", b", ".join(events))
+                break
             if key != MARK:
-                events.append(channel + b" " + key)
+                events.append((channel, key))
+        if words[0].upper() in OF_INDEPENDENT_KEYS:
+            events.sort(key=lambda event: event[1])
+        # One text, which no way of comparing replies sorts.
+        return (b"+", b", ".join(b" ".join(event) for event in events))
