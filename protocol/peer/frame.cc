@@ -48,12 +48,14 @@ void seal_frame(const FrameHeader& header, char* frame) {
   store_le(frame + kChecksumAt, hash64({frame + kSummedFrom, summed}));
 }
 
-void seal_frame(const FrameHeader& header, char* frame, std::string_view rest) {
+void seal_frame(const FrameHeader& header, char* frame, std::string_view rest,
+                std::string_view end) {
   store_header(header, frame);
-  const size_t here = kFrameHeaderBytes + header.payload_bytes - rest.size();
+  const size_t here = kFrameHeaderBytes + header.payload_bytes - rest.size() - end.size();
   HashStream hash;
   hash.add({frame + kSummedFrom, here - kSummedFrom});
   hash.add(rest);
+  hash.add(end);
   store_le(frame + kChecksumAt, hash.value());
 }
 

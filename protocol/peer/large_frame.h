@@ -16,18 +16,30 @@ namespace kindred {
 inline constexpr size_t kPartBytes = size_t{256} << 10;
 
 /// A sealed frame that is too large to be copied for each peer and thread: they share it. Its bytes
-/// are `begin` and then `rest`; they don't change.
+/// are `begin`, `rest` and `end`; they don't change.
 struct LargeFrame {
   std::shared_ptr<const void> owner;  // of `begin`; null: there is no frame
   std::string_view begin;             // the header at least
   Value rest;                         // owned
+  std::string_view end;               // a constant
   MessageId id = 0;                   // of its message; 0 where it has none
 
-  size_t size() const { return begin.size() + rest.size(); }
+  size_t size() const { return begin.size() + rest.size() + end.size(); }
+  /// The bytes from `at` on, as far as they lie in one piece.
+  std::string_view from(size_t at) const {
+    const size_t end_at = begin.size() + rest.size();
+    return at < begin.size() ? begin.substr(at)
+           : at < end_at     ? rest.bytes().substr(at - begin.size())
+                             : end.substr(at - end_at);
+  }
 };
 
-/// A data frame with this message alone. `record` is the write's, owned, and is not copied.
-[[nodiscard]] LargeFrame large_frame_of(const Replicate& write, Value record,
+/// The record or value that a message carries last, as the message has it, owned or borrowed. Empty
+/// for kinds of messages that can't be sent without a copy of it.
+[[nodiscard]] Value load_of(const Message& message);
+
+/// A data frame with this message alone. `load` is its load_of(), owned, and is not copied.
+[[nodiscard]] LargeFrame large_frame_of(const Message& message, Value load,
                                         const FrameOrigin& origin);
 
 /// The id that the first message of a data frame carries, of which `begin` may be the first bytes

@@ -7,8 +7,9 @@
 
 namespace kindred {
 
+// A block begins with kHeadRoomBytes of nothing: a value that was passed on becomes a record there.
 Frame frame_in(ByteBlock& whole) {
-  const std::string_view bytes(whole.data(), whole.size());
+  const std::string_view bytes(whole.data() + kHeadRoomBytes, whole.size() - kHeadRoomBytes);
   Frame frame;
   // It was read before the first part was taken.
   static_cast<void>(read_frame_header(bytes, kFramePayloadBytesMax, &frame.header));
@@ -23,16 +24,18 @@ FrameStatus PartReader::add(std::string_view part) {
   if (!has_begun() && begin(part) == FrameStatus::kError) {
     return FrameStatus::kError;
   }
-  if (part.size() > frame_->size() - received_bytes_) {
+  char* const frame = frame_->data() + kHeadRoomBytes;
+  const size_t frame_bytes = frame_->size() - kHeadRoomBytes;
+  if (part.size() > frame_bytes - received_bytes_) {
     return fail(FrameError::kTooLong);
   }
-  std::memcpy(frame_->data() + received_bytes_, part.data(), part.size());
+  std::memcpy(frame + received_bytes_, part.data(), part.size());
   hash_.add(received_bytes_ == 0 ? part.substr(kFrameSummedFrom) : part);
   received_bytes_ += part.size();
-  if (received_bytes_ < frame_->size()) {
+  if (received_bytes_ < frame_bytes) {
     return FrameStatus::kNeedMore;
   }
-  if (hash_.value() != frame_checksum({frame_->data(), kFrameHeaderBytes})) {
+  if (hash_.value() != frame_checksum({frame, kFrameHeaderBytes})) {
     return fail(FrameError::kBadChecksum);
   }
   return FrameStatus::kFrame;
@@ -50,7 +53,8 @@ FrameStatus PartReader::begin(std::string_view part) {
   if (is_foreign(header, cluster_id_)) {
     return fail(FrameError::kForeignCluster);
   }
-  frame_ = ByteBlock::make(static_cast<uint32_t>(kFrameHeaderBytes + header.payload_bytes));
+  frame_ = ByteBlock::make(
+      static_cast<uint32_t>(kHeadRoomBytes + kFrameHeaderBytes + header.payload_bytes));
   id_ = first_message_id(part);
   hash_.reset();
   return FrameStatus::kNeedMore;

@@ -13,12 +13,15 @@ uint32_t checksum(uint64_t key_hash, std::string_view state_bytes) {
   return static_cast<uint32_t>(sum ^ (sum >> 32));
 }
 
+/// `to`: the record, whose state stands; it ends at `end`.
+std::string_view seal_record(const KeyRef& key, char* to, const char* end) {
+  const std::string_view record(to, static_cast<size_t>(end - to));
+  store_le(to, checksum(key.hash, {to + kRecordChecksumBytes, end}));
+  return record;
+}
+
 std::string_view write_record(const KeyRef& key, const State& state, char* to) {
-  char* const begin = to + kRecordChecksumBytes;
-  const char* const end = store_state(begin, state);
-  const std::string_view state_bytes(begin, static_cast<size_t>(end - begin));
-  store_le(to, checksum(key.hash, state_bytes));
-  return {to, kRecordChecksumBytes + state_bytes.size()};
+  return seal_record(key, to, store_state(to + kRecordChecksumBytes, state));
 }
 
 }  // namespace
@@ -32,11 +35,49 @@ void encode_record(const KeyRef& key, const State& state, std::string* out) {
   out->resize(write_record(key, state, out->data()).size());
 }
 
-std::string_view encode_large_record(const KeyRef& key, const State& state,
-                                     boost::intrusive_ptr<ByteBlock>* block) {
-  const size_t room = kRecordChecksumBytes + state_bytes_max(state);
-  *block = ByteBlock::make(static_cast<uint32_t>(room));
-  return write_record(key, state, (*block)->data());
+std::string record_head(const State& state) {
+  if (state.siblings.empty() ||
+      kRecordChecksumBytes + state_bytes_max(state) - state.siblings.back().value.size() >
+          kHeadRoomBytes) {
+    return {};
+  }
+  // The last value ends the record, and its length is told nowhere.
+  State bare = state;
+  bare.siblings.back().value = Value();
+  std::string head(state_bytes_max(bare), '\0');
+  head.resize(static_cast<size_t>(store_state(head.data(), bare) - head.data()));
+  return head;
+}
+
+Value encode_large_record(const KeyRef& key, const State& state) {
+  if (const std::string head = record_head(state); !head.empty()) {
+    char* front = nullptr;
+    Value record = state.siblings.back().value.widened(kRecordChecksumBytes + head.size(), &front);
+    if (record.size() != 0) {
+      store_bytes(front + kRecordChecksumBytes, head);
+      seal_record(key, front, front + record.size());
+      return record;
+    }
+  }
+  const auto block =
+      ByteBlock::make(static_cast<uint32_t>(kRecordChecksumBytes + state_bytes_max(state)));
+  return Value::shared(block, write_record(key, state, block->data()));
+}
+
+bool has_right_checksum(const KeyRef& key, std::string_view record) {
+  return record.size() >= kRecordChecksumBytes &&
+         load_le<uint32_t>(record.data()) ==
+             checksum(key.hash, record.substr(kRecordChecksumBytes));
+}
+
+Value record_without_round(const KeyRef& key, std::string_view record) {
+  const std::string_view rest = state_without_round(record.substr(kRecordChecksumBytes));
+  if (kRecordChecksumBytes + rest.size() == record.size()) {
+    return {};
+  }
+  const auto block = ByteBlock::make(static_cast<uint32_t>(kRecordChecksumBytes + rest.size()));
+  char* const to = block->data();
+  return Value::shared(block, seal_record(key, to, store_bytes(to + kRecordChecksumBytes, rest)));
 }
 
 bool decode_record(const KeyRef& key, std::string_view record, State* state) {
@@ -44,12 +85,7 @@ bool decode_record(const KeyRef& key, std::string_view record, State* state) {
     *state = State{};
     return true;
   }
-  if (record.size() < kRecordChecksumBytes) {
-    return false;
-  }
-  const std::string_view state_bytes = record.substr(kRecordChecksumBytes);
-  return load_le<uint32_t>(record.data()) == checksum(key.hash, state_bytes) &&
-         load_state(state_bytes, state);
+  return has_right_checksum(key, record) && load_state(record.substr(kRecordChecksumBytes), state);
 }
 
 }  // namespace kindred

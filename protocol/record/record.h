@@ -16,10 +16,19 @@ inline constexpr size_t kRecordChecksumBytes = 4;
 /// never written is the empty record. Only key.hash is read of the key. Any thread.
 void encode_record(const KeyRef& key, const State& state, std::string* out);
 
-/// The same for a state with large values, in memory that can be shared: a part of `block`. Not for
-/// one never written.
-[[nodiscard]] std::string_view encode_large_record(const KeyRef& key, const State& state,
-                                                   boost::intrusive_ptr<ByteBlock>* block);
+/// The same for a state with large values, in memory that can be shared. Not for one never written.
+/// Where the last value has room in front (Value::widened()), the record is made around it.
+[[nodiscard]] Value encode_large_record(const KeyRef& key, const State& state);
+
+/// The bytes of a state's record between the checksum and its last value. Empty where it has no
+/// value, or they would not fit into kHeadRoomBytes.
+[[nodiscard]] std::string record_head(const State& state);
+
+/// Whether the record has the checksum that it should have as the key's.
+[[nodiscard]] bool has_right_checksum(const KeyRef& key, std::string_view record);
+
+/// A hint's record as the key's owners would hold it. Empty where it is that already.
+[[nodiscard]] Value record_without_round(const KeyRef& key, std::string_view record);
 
 /// Reads a record. False where it is damaged, another key's or not canonical; `state` is then
 /// unspecified. Values borrow `record`. Only key.hash is read of the key. Any thread.

@@ -242,6 +242,10 @@ class StateLoader {
   unsigned shape_ = 0;
 };
 
+bool has_round(std::string_view bytes) {
+  return bytes.size() > kRoundBytes && static_cast<uint8_t>(bytes[0]) == kFormatWithRound;
+}
+
 CausalContext::Entry load_entry(const char* from) {
   return {load_le<ActorId>(from), load_le<Stamp>(from + sizeof(ActorId))};
 }
@@ -366,9 +370,13 @@ uint64_t siblings_in_state(std::string_view bytes) {
   return reader.ok() ? kManySiblings + more : 0;
 }
 
+std::string_view state_without_round(std::string_view bytes) {
+  return bytes.substr(has_round(bytes) ? kRoundBytes : 0);
+}
+
 bool load_state(std::string_view bytes, State* state) {
   uint64_t round = 0;
-  if (bytes.size() > kRoundBytes && static_cast<uint8_t>(bytes[0]) == kFormatWithRound) {
+  if (has_round(bytes)) {
     round = load_le<uint64_t>(bytes.data() + 1);
     bytes.remove_prefix(kRoundBytes);
     if (round == 0) {

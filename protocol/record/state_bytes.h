@@ -21,6 +21,9 @@ char* store_state(char* to, const State& state);
 /// then unspecified. Allocates no more than in proportion to `bytes`.
 [[nodiscard]] bool load_state(std::string_view bytes, State* state);
 
+/// The bytes of the same state with round 0: the end of `bytes`, or all of them.
+[[nodiscard]] std::string_view state_without_round(std::string_view bytes);
+
 /// How many siblings a state has, by its first bytes alone; 0 also where they are no state's.
 [[nodiscard]] uint64_t siblings_in_state(std::string_view bytes);
 

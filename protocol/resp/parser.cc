@@ -14,7 +14,7 @@ namespace kindred {
 namespace {
 
 constexpr size_t kMaxLineBytes = size_t{64} * 1024;  // an inline command, or a header
-constexpr size_t kMinGrowthBytes = size_t{64} * 1024;
+constexpr size_t kMinGrowthBytes = LargeBulk::kMinGrowthBytes;
 constexpr size_t kMinCapacity = 1024;
 // A partial request up to this size is moved to the buffer's start rather than given a new buffer.
 constexpr size_t kCheapMoveBytes = size_t{4} * 1024;
@@ -59,6 +59,15 @@ RequestParser::RequestParser(const RequestLimits& limits) : limits_(limits) {}
 
 std::span<char> RequestParser::writable(size_t min_bytes) {
   min_bytes = std::max<size_t>(min_bytes, 1);
+  if (apart_handed_out_ != 0) [[unlikely]] {
+    forget_apart();
+  }
+  if (bulk_length_ >= static_cast<int64_t>(kLargeValueBytes)) [[unlikely]] {
+    begin_apart();
+  }
+  if (reads_apart()) [[unlikely]] {
+    return arriving_->writable();
+  }
   if (begin_ == end_) {
     begin_ = pos_ = end_ = 0;
     if (args_.capacity() > kRetainedArgs) {
@@ -77,6 +86,40 @@ std::span<char> RequestParser::writable(size_t min_bytes) {
     }
   }
   return {buffer_.get() + end_, capacity_ - end_};
+}
+
+// The announced bulk leaves the buffer, unless all of it is there.
+void RequestParser::begin_apart() {
+  const std::string_view begin(buffer_.get() + pos_, end_ - pos_);
+  if (bulk_length_ <= LargeBulk::kBytesMax && std::ssize(begin) < bulk_length_) {
+    arriving_.emplace(static_cast<size_t>(bulk_length_), begin);
+    apart_bytes_ += begin.size();
+    bulk_length_ = -1;
+    end_ = pos_;
+  }
+}
+
+// False where some of it, or of its line end, is still to come.
+bool RequestParser::finish_apart() {
+  if (!arriving_->is_whole() || end_ - pos_ < 2) {
+    return false;
+  }
+  args_.push_back(apart_.emplace_back(arriving_->value()).bytes());
+  arriving_.reset();
+  pos_ += 2;
+  --args_left_;
+  return true;
+}
+
+void RequestParser::forget_apart() {
+  apart_.erase(apart_.begin(), apart_.begin() + static_cast<std::ptrdiff_t>(apart_handed_out_));
+  apart_handed_out_ = 0;
+}
+
+Value RequestParser::share(std::string_view arg) const {
+  const auto found = std::find_if(apart_.begin(), apart_.end(),
+                                  [arg](const Value& value) { return value.contains(arg); });
+  return found == apart_.end() ? Value::borrowed(arg) : found->slice(arg);
 }
 
 // Whether the tail of the buffer takes all that a long bulk still lacks: it must not be copied for
@@ -110,8 +153,11 @@ void RequestParser::relocate(size_t capacity) {
     std::memmove(target, source, live);
   }
   if (args_left_ > 0) {
+    const Value moved = Value::borrowed({source, live});
     for (std::string_view& arg : args_) {
-      arg = {target + (arg.data() - source), arg.size()};
+      if (moved.contains(arg)) {
+        arg = {target + (arg.data() - source), arg.size()};
+      }
     }
   }
   if (fresh != nullptr) {
@@ -124,23 +170,34 @@ void RequestParser::relocate(size_t capacity) {
 }
 
 void RequestParser::commit(size_t size) {
-  end_ += std::min(size, capacity_ - end_);
+  if (reads_apart()) [[unlikely]] {
+    apart_bytes_ += arriving_->commit(size);
+  } else {
+    end_ += std::min(size, capacity_ - end_);
+  }
 }
 
 size_t RequestParser::capacity_bytes() const {
-  return capacity_ + args_.capacity() * sizeof(std::string_view);
+  // Those of the request being parsed are counted already: there may be thousands.
+  size_t apart = apart_bytes_ + (arriving_ ? arriving_->capacity_bytes() - arriving_->size() : 0);
+  for (size_t i = 0; i < apart_handed_out_; ++i) {
+    apart += apart_[i].size();
+  }
+  return capacity_ + apart + args_.capacity() * sizeof(std::string_view);
 }
 
 void RequestParser::shrink_idle(size_t retain_bytes) {
   if (begin_ != end_ || capacity_bytes() <= retain_bytes) {
     return;
   }
+  forget_apart();
   buffer_.reset();
   capacity_ = begin_ = pos_ = end_ = 0;
   std::vector<std::string_view>().swap(args_);
 }
 
 inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
+  bytes += apart_bytes_;
   return bytes > limits_.query_buffer_limit ||
          (!authenticated_ && bytes > kUnauthenticatedRequestBytes);
 }
@@ -159,7 +216,7 @@ ParseStatus RequestParser::next(Request& request) {
       args_.clear();
       step = buffer_[pos_] == '*' ? parse_multibulk_length() : parse_inline();
     } else {
-      step = Step::kDone;
+      step = !arriving_ || finish_apart() ? Step::kDone : Step::kNeedMore;
     }
     if (step == Step::kDone && args_left_ > 0) {
       step = parse_multibulk();
@@ -182,6 +239,10 @@ ParseStatus RequestParser::finish_request(Request& request) {
   }
   if (is_cross_protocol(args_.front())) {
     return close_silently("possible cross protocol attack (HTTP)");
+  }
+  if (apart_bytes_ != 0) [[unlikely]] {
+    apart_handed_out_ = apart_.size();
+    apart_bytes_ = 0;
   }
   begin_ = pos_;
   request.args = args_;

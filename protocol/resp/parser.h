@@ -3,10 +3,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "protocol/resp/large_bulk.h"
 
 namespace kindred {
 
@@ -33,7 +36,8 @@ enum class ParseStatus : uint8_t {
 
 // An incremental parser of RESP requests and inline commands that owns its receive buffer and
 // copies no argument: the read() goes into writable(), the arguments are views of it. The same
-// bytes give the same requests and errors however they are cut into reads.
+// bytes give the same requests and errors however they are cut into reads. A large argument is read
+// into memory of its own, which share() hands on.
 //
 // Memory: the buffer never grows by more than max(64 KiB, twice the bytes received of the current
 // request) beyond these bytes and the room asked for, however long a bulk is announced.
@@ -47,8 +51,8 @@ class RequestParser {
   RequestParser& operator=(const RequestParser&) = delete;
 
   // Room at the end of the buffer: at least `min_bytes`, more if there is more or if a long bulk is
-  // on its way, less (but never none) where it takes the rest of such a bulk. Ends the life of all
-  // views handed out.
+  // on its way, less (but never none) where it takes only such a bulk. Ends the life of all views
+  // handed out.
   [[nodiscard]] std::span<char> writable(size_t min_bytes);
 
   // Says that the first `size` bytes of the last writable() were filled.
@@ -56,6 +60,9 @@ class RequestParser {
 
   // Parses the next request. After kError or kCloseSilently it answers the same for ever.
   [[nodiscard]] ParseStatus next(Request& request);
+
+  // An argument whose view lives, as a value: owned where it has memory of its own, else borrowed.
+  [[nodiscard]] Value share(std::string_view arg) const;
 
   // "ERR Protocol error: ..." after kError, a reason after kCloseSilently. Lives as long as the
   // parser.
@@ -66,7 +73,7 @@ class RequestParser {
   void set_authenticated(bool authenticated) { authenticated_ = authenticated; }
 
   // Bytes received and not yet handed out as requests.
-  size_t buffered_bytes() const { return end_ - begin_; }
+  size_t buffered_bytes() const { return end_ - begin_ + apart_bytes_; }
   // Bytes allocated for the receive buffer and the argument views.
   size_t capacity_bytes() const;
 
@@ -92,6 +99,10 @@ class RequestParser {
   bool holds_rest_of_bulk() const;
   size_t wanted_capacity(size_t min_bytes) const;
   void relocate(size_t capacity);
+  bool reads_apart() const { return arriving_ && !arriving_->is_whole(); }
+  void begin_apart();
+  bool finish_apart();
+  void forget_apart();
 
   const RequestLimits& limits_;
   std::unique_ptr<char[]> buffer_;
@@ -103,6 +114,10 @@ class RequestParser {
   int64_t args_left_ = 0;
   int64_t bulk_length_ = -1;  // of the announced bulk at pos_, or -1
   std::vector<std::string_view> args_;
+  std::optional<LargeBulk> arriving_;  // its line end is next at pos_
+  std::vector<Value> apart_;           // large arguments that have arrived
+  size_t apart_handed_out_ = 0;        // so many of them are of finished requests
+  size_t apart_bytes_ = 0;             // of the request being parsed
   bool authenticated_ = true;
   ParseStatus failure_ = ParseStatus::kRequest;  // kError or kCloseSilently once it failed
   std::string error_text_;

@@ -83,6 +83,13 @@ void ReplyWriter::bulk(std::string_view bytes) {
   buffer_.commit(static_cast<size_t>(out - start));
 }
 
+size_t ReplyWriter::bulk_around(size_t size) {
+  header('$', size);
+  const size_t at = buffer_.size();
+  buffer_.append("\r\n");
+  return at;
+}
+
 void ReplyWriter::bulk_integer(int64_t value) {
   char digits[20];
   char* const end = std::to_chars(digits, digits + sizeof(digits), value).ptr;

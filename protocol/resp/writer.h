@@ -73,6 +73,8 @@ class ReplyWriter {
   void error(std::string_view text);
   void integer(int64_t value);
   void bulk(std::string_view bytes);
+  // A bulk whose `size` bytes the caller sends itself. Returns where they belong in the buffer.
+  size_t bulk_around(size_t size);
   // A bulk of decimal digits.
   void bulk_integer(int64_t value);
   void null();

@@ -329,7 +329,8 @@ StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before, c
     shown = after;
     shown.own();  // store() may free what `after` borrows
   }
-  const StoreStatus status = ports.store(hint, record, durability, token);
+  const StoreStatus status = record.empty() ? ports.store_state(hint, after, durability, token)
+                                            : ports.store(hint, record, durability, token);
   if (status == StoreStatus::kFailed) {
     ++metrics.hints_refused;
     ++metrics.storage_failures;

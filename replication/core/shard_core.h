@@ -264,8 +264,8 @@ class ShardCore {
   [[nodiscard]] LoadStatus load(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
   Collection* keep_if_large(const KeyRef& key, const State& state);
-  /// Stores `after` (its encoding is `record`) as `hint`, in place of what `before` counts.
-  /// kFailed also where hints have no room left.
+  /// Stores `after` as `hint`, in place of what `before` counts. `record`: its encoding; empty
+  /// where the caller has none. kFailed also where hints have no room left.
   [[nodiscard]] StoreStatus commit_hint(const KeyRef& hint, const HintMark& before,
                                         const State& after, std::string_view record,
                                         Durability durability, StoreToken token);

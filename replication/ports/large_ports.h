@@ -9,8 +9,6 @@
 
 namespace kindred {
 
-/// From here on a value is worth not being copied.
-inline constexpr size_t kLargeValueBytes = size_t{256} << 10;
 /// A longer record can't be sent to the other owners, so it is not stored either.
 inline constexpr size_t kRecordBytesMax = (size_t{1} << 30) - (size_t{1} << 20);
 

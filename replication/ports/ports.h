@@ -71,6 +71,11 @@ class ShardPorts {
   /// ok=false, loads show what was there before. Stores of one key are applied in order.
   [[nodiscard]] virtual StoreStatus store(const KeyRef& key, std::string_view record,
                                           Durability durability, StoreToken token) = 0;
+  /// The same for who has no other use for the record: a driver may make a large one elsewhere.
+  [[nodiscard]] virtual StoreStatus store_state(const KeyRef& key, const State& state,
+                                                Durability durability, StoreToken token) {
+    return store(key, encode(key, state), durability, token);
+  }
   /// The same for a large collection of which the engine has a record: what that becomes. As it
   /// stands here for drivers that always can load, and keep records whole.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, const CollectionChange& change,

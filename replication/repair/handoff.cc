@@ -389,8 +389,8 @@ void Handoff::relabel(Item& item, const State& state, Now now) {
   State clean = state;
   clean.round = item.voids;
   const HintMark mark = hint_mark(hint, state);
-  if (core_.commit_hint(hint, mark, clean, core_.ports.encode(hint, clean), core_.config.durability,
-                        0) == StoreStatus::kFailed) {
+  if (core_.commit_hint(hint, mark, clean, /*record=*/{}, core_.config.durability, 0) ==
+      StoreStatus::kFailed) {
     ++core_.metrics.storage_failures;  // it stays as it was
   }
   item_over(item, /*has_failed=*/true, now);  // and is sent again

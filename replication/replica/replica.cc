@@ -325,9 +325,9 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
                                                 durability_of(message.durability), task.id);
     return end_store(task, wrong, ack);
   }
-  const StoreStatus status = core_.commit_hint(message.key, hint_mark(message.key, held), merged,
-                                               core_.ports.encode(message.key, merged),
-                                               durability_of(message.durability), task.id);
+  const StoreStatus status =
+      core_.commit_hint(message.key, hint_mark(message.key, held), merged,
+                        /*record=*/{}, durability_of(message.durability), task.id);
   end_store(task, status, ack);
 }
 

@@ -52,7 +52,7 @@ void tell_value(Call& call, Outcome& outcome) {
     return;
   }
   if (outcome.has_value) {
-    call.reply().bulk(outcome.value.bytes());
+    call.reply_value(outcome.value);
   } else {
     call.reply().null();
   }
@@ -67,7 +67,9 @@ void tell_string(Call& call, Outcome& outcome) {
       call.reply().null();
       return;
     case StringRead::kFound:
-      call.reply().bulk(value);
+      value.size() < kLargeValueBytes
+          ? call.reply().bulk(value)
+          : call.reply_value(found_sibling(outcome, call.now_ms())->value);
       return;
   }
 }
@@ -95,7 +97,7 @@ class GetMany final : public Gather {
     reply.array(values_.size());
     for (const Found& found : values_) {
       if (found.found) {
-        reply.bulk(found.value.bytes());
+        call.reply_value(found.value);
       } else {
         reply.null();
       }

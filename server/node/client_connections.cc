@@ -22,7 +22,8 @@ struct ClientConnections::Client final : TcpHandler {
     owner.before_commands_();
     session->process();
     // A session that waits holds views of its buffer: nothing may be read into it.
-    if (!session->wants_read()) {
+    // After a long read it is others' turn; update() lets it go on.
+    if (!session->wants_read() || bytes >= LargeBulk::kReadBytesMax) {
       connection->stop_reading();
     }
   }

@@ -18,7 +18,8 @@ namespace kindred {
 /// proves it.
 class PeerLinks::Incoming final : public TcpHandler {
  public:
-  explicit Incoming(PeerLinks& owner) : owner_(owner) {
+  explicit Incoming(PeerLinks& owner)
+      : owner_(owner), go_on_(owner.loop_, [this] { connection_->start_reading(); }) {
     set_cluster(owner.cluster_id_);
     reader_.set_payload_max(kHelloBytesMax);
   }
@@ -59,6 +60,10 @@ class PeerLinks::Incoming final : public TcpHandler {
     }
     if (reader_.buffered_bytes() > 0) {
       owner_.watch_silence();
+    }
+    if (large_.has_begun() && bytes >= kReadBytes) {
+      connection_->stop_reading();
+      go_on_.start(0);
     }
     if (reader_.capacity_bytes() > kRetainedBytes) {
       reader_.shrink_idle(kRetainedBytes);
@@ -220,6 +225,7 @@ class PeerLinks::Incoming final : public TcpHandler {
   }
 
   PeerLinks& owner_;
+  Timer go_on_;  // with parts, once others had their turn
   std::unique_ptr<Connection> connection_;
   FrameReader reader_;
   PartReader large_;

@@ -33,9 +33,11 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
+/// Writing and syncing take about a quarter of a busy node's time, on threads of their own.
 uint8_t workers_wanted(const Config& config) {
   const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
-  return static_cast<uint8_t>(std::min(config.workers == 0 ? cores : config.workers, 64U));
+  const uint32_t usual = std::max(1U, cores * 3 / 4);
+  return static_cast<uint8_t>(std::min(config.workers == 0 ? usual : config.workers, 64U));
 }
 
 }  // namespace

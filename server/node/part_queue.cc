@@ -11,10 +11,7 @@ void PartQueue::push(LargeFrame frame) {
 
 void PartQueue::next_part(std::string* part) {
   const LargeFrame& frame = frames_.front();
-  const size_t at = front_sent_bytes_;
-  const std::string_view piece =
-      at < frame.begin.size() ? frame.begin.substr(at, kPartBytes)
-                              : frame.rest.bytes().substr(at - frame.begin.size(), kPartBytes);
+  const std::string_view piece = frame.from(front_sent_bytes_).substr(0, kPartBytes);
   FrameHeader header;
   static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
   encode_frame(FrameKind::kPart, header.origin, piece, part);

@@ -53,7 +53,7 @@ void PeerLinks::send(const Address& to, std::string_view frame) {
     return link_to(to).send(frame);
   }
   const auto copy = std::make_shared<const std::string>(frame);
-  send_large(to, {copy, *copy, Value{}, first_message_id(*copy)});
+  send_large(to, {copy, *copy, Value{}, {}, first_message_id(*copy)});
 }
 
 void PeerLinks::send_large(const Address& to, LargeFrame frame) {

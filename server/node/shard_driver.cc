@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/peer/message_bytes.h"
 #include "protocol/record/collection_record.h"
 #include "protocol/record/record.h"
+#include "protocol/record/state_bytes.h"
 #include "server/node/random_number.h"
 
 namespace kindred {
@@ -27,9 +29,16 @@ const KeyRef& key_of(const Message& message) {
   return replicate != nullptr ? replicate->key : std::get<Fetch>(message).key;
 }
 
-bool has_large_value(const State& state) {
-  return std::any_of(state.siblings.begin(), state.siblings.end(),
-                     [](const Sibling& sibling) { return sibling.value.size() > kPartBytes; });
+/// Most messages are of these kinds, or small.
+bool may_be_large(const Message& message) {
+  if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
+    return write->record.size() > kPartBytes;
+  }
+  if (const auto* reply = std::get_if<FetchReply>(&message); reply != nullptr) {
+    return reply->record.size() > kPartBytes;
+  }
+  return !std::holds_alternative<ReplicateAck>(message) &&
+         !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
 }
 
 /// Within one turn, where the same bytes lie at the same place.
@@ -48,6 +57,7 @@ ShardDriver::ShardDriver(const ShardConfig& config, NodeId self, StateStore& sto
       store_(store),
       resolvers_(resolvers),
       outlet_(outlet),
+      large_records_(store.large_records()),
       shard_(config, self, *this, this) {}
 
 ShardDriver::~ShardDriver() = default;
@@ -82,6 +92,38 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
   return !messages_.failed();
 }
 
+bool ShardDriver::receive_large(NodeId from, const Frame& frame,
+                                const boost::intrusive_ptr<ByteBlock>& whole) {
+  large_records_.add(Value::shared(whole, frame.payload));
+  if (frame.header.message_count != 1) {
+    return receive_frame(from, frame);
+  }
+  messages_.start(frame);
+  const Message* message = messages_.next();
+  if (message == nullptr) {
+    return !messages_.failed();
+  }
+  if (const auto* passed = std::get_if<PassOn>(message); passed != nullptr) {
+    // The head of the value's record takes the place of all before the value, the key too.
+    Operation operation = *passed->operation;
+    const std::string key(operation.key.key);
+    operation.key.key = key;
+    operation.value = Value::with_room(whole, operation.value.bytes());
+    PassOn request = *passed;
+    request.operation = &operation;
+    receive(from, request);
+  } else if (const auto* told = std::get_if<PassOnReply>(message); told && told->outcome) {
+    Outcome outcome = *told->outcome;
+    large_records_.share_strings(&outcome.state);
+    PassOnReply reply = *told;
+    reply.outcome = &outcome;
+    receive(from, reply);
+  } else {
+    receive(from, *message);
+  }
+  return true;
+}
+
 void ShardDriver::receive_ahead(NodeId from, Now now) {
   if (ahead_.size() > 1) {
     store_.prefetch(ahead_keys_);
@@ -105,7 +147,6 @@ bool ShardDriver::deliver_storage() {
 
 void ShardDriver::flush() {
   store_.flush();
-  lent_.clear();
   last_frame_ = LargeFrame();
   for (PeerOutput& output : outputs_) {
     if (output.builder.message_count() > 0) {
@@ -134,11 +175,8 @@ FrameBuilder& ShardDriver::builder_for(NodeId to) {
 }
 
 std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
-  if (has_large_value(state)) {
-    boost::intrusive_ptr<ByteBlock> block;
-    const std::string_view record = encode_large_record(key, state, &block);
-    lend(std::move(block));
-    return record;
+  if (has_large_value(state)) [[unlikely]] {
+    return large_records_.encode(key, state);
   }
   if (last_frame_.owner != nullptr) {
     last_frame_ = LargeFrame();  // its record may lie where this one will
@@ -148,17 +186,12 @@ std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
 }
 
 Value ShardDriver::share(std::string_view bytes) {
-  for (const boost::intrusive_ptr<ByteBlock>& block : lent_) {
-    if (!bytes.empty() && bytes.data() >= block->data() &&
-        bytes.data() + bytes.size() <= block->data() + block->size()) {
-      return Value::shared(block, bytes);
-    }
-  }
-  return Value::copied(bytes);
+  return large_records_.share(bytes);
 }
 
 bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
-  return decode_record(key, record, state);
+  return record.size() < kLargeValueBytes ? decode_record(key, record, state)
+                                          : large_records_.decode(key, record, state);
 }
 
 LoadStatus ShardDriver::try_load(const KeyRef& key, State* state) {
@@ -174,10 +207,23 @@ StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durab
   if (record.size() <= kPartBytes) [[likely]] {
     return store_.store(key, record, durability, token);
   }
-  const StoreStatus status = store_.store_owned(key, share(record), durability, token);
+  return note_large_store(store_.store_owned(key, share(record), durability, token), token,
+                          record.size());
+}
+
+StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Durability durability,
+                                     StoreToken token) {
+  if (!has_large_value(state) || !large_records_.find(key, state).empty()) {
+    return store(key, encode(key, state), durability, token);
+  }
+  const size_t bytes = state_bytes_max(state);
+  return note_large_store(store_.store_unencoded(key, state, durability, token), token, bytes);
+}
+
+StoreStatus ShardDriver::note_large_store(StoreStatus status, StoreToken token, size_t bytes) {
   if (status == StoreStatus::kPending) {
     outlet_.note_moved(token);
-    large_work_.begin(self_, token, record.size(), outlet_.now().mono_us);
+    large_work_.begin(self_, token, bytes, outlet_.now().mono_us);
   }
   return status;
 }
@@ -187,14 +233,11 @@ StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change
   encode_collection_change(key, change, &change_);
   const size_t size = change_.size();
   const StoreStatus status = store_.amend(key, change_, durability, token);
-  if (size > kPartBytes) {
-    std::string().swap(change_);
+  if (size <= kPartBytes) {
+    return status;
   }
-  if (size > kPartBytes && status == StoreStatus::kPending) {
-    outlet_.note_moved(token);
-    large_work_.begin(self_, token, size, outlet_.now().mono_us);
-  }
-  return status;
+  std::string().swap(change_);
+  return note_large_store(status, token, size);
 }
 
 bool ShardDriver::is_storing(const KeyRef& key) {
@@ -231,36 +274,52 @@ void ShardDriver::send(NodeId to, const Message& message) {
       large_work_.end(to, reply->id);
     }
   }
-  if (const auto* write = std::get_if<Replicate>(&message);
-      write != nullptr && write->record.size() > kPartBytes) {
-    return send_large_write(to, *write);
-  }
-  if (builder_for(to).append(message)) {
+  if ((may_be_large(message) && send_large(to, message)) || builder_for(to).append(message)) {
     return;
   }
-  // The frame is full: this one goes first.
-  for (PeerOutput& output : outputs_) {
-    if (output.node == to && output.builder.message_count() > 0) {
-      finish_frame(output);
-    }
-  }
+  send_gathered(to);  // the frame is full
   if (!builder_for(to).append(message)) {
     ++dropped_messages_;
   }
 }
 
-/// All peers that a write goes to share one frame.
-void ShardDriver::send_large_write(NodeId to, const Replicate& write) {
-  if (write.record.size() > kRecordBytesMax) {
+void ShardDriver::send_gathered(NodeId to) {
+  for (PeerOutput& output : outputs_) {
+    if (output.node == to && output.builder.message_count() > 0) {
+      finish_frame(output);
+    }
+  }
+}
+
+/// False where it has no large load that could be sent as it lies.
+bool ShardDriver::send_large(NodeId to, const Message& message) {
+  Value load = load_of(message);
+  if (load.size() <= kPartBytes) {
+    return false;
+  }
+  const auto* write = std::get_if<Replicate>(&message);
+  const bool fits = write != nullptr ? load.size() <= kRecordBytesMax
+                                     : message_bytes_max(message) <= kFramePayloadBytesMax;
+  if (!fits || !can_be_sent(message)) {
     ++dropped_messages_;
-    return;
+    return true;
   }
-  if (last_frame_.owner == nullptr || !is_same(write, last_write_)) {
-    last_frame_ = large_frame_of(write, share(write.record), origin_);
-    last_write_ = write;
+  const auto make_frame = [&] {
+    return large_frame_of(message, load.is_owned() ? load : share(load.bytes()), origin_);
+  };
+  if (write == nullptr) {
+    send_gathered(to);
+    outlet_.deliver_large(to, make_frame());
+    return true;
   }
-  outlet_.note_moved(write.id);
+  // All peers that a write goes to share one frame.
+  if (last_frame_.owner == nullptr || !is_same(*write, last_write_)) {
+    last_frame_ = make_frame();
+    last_write_ = *write;
+  }
+  outlet_.note_moved(write->id);
   outlet_.deliver_large(to, last_frame_);
+  return true;
 }
 
 void ShardDriver::reply(ClientToken token, Outcome&& outcome) {

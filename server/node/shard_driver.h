@@ -57,8 +57,10 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// Reads a data frame of a peer; false where it is malformed.
   [[nodiscard]] bool receive_frame(NodeId from, const Frame& frame);
   void receive(NodeId from, const Message& message);
-  /// What lies in `block` is kept without a copy until the end of the turn.
-  void lend(boost::intrusive_ptr<ByteBlock> block) { lent_.push_back(std::move(block)); }
+  /// The same for a frame that lies in `whole`, of which nothing large is copied. Others may read
+  /// no more of it.
+  [[nodiscard]] bool receive_large(NodeId from, const Frame& frame,
+                                   const boost::intrusive_ptr<ByteBlock>& whole);
   /// Steps for what storage has finished; true where there was anything.
   bool deliver_storage();
   /// Sends what the steps of this turn gathered: storage batch and peer frames.
@@ -93,6 +95,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void load(const KeyRef& key, StoreToken token) override;
   [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                                   StoreToken token) override;
+  [[nodiscard]] StoreStatus store_state(const KeyRef& key, const State& state,
+                                        Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, const CollectionChange& change,
                                   Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
@@ -132,7 +136,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   FrameBuilder& builder_for(NodeId to);
   void finish_frame(PeerOutput& output);
   void note_large(NodeId from, const Message& message);
-  void send_large_write(NodeId to, const Replicate& write);
+  StoreStatus note_large_store(StoreStatus status, StoreToken token, size_t bytes);
+  void send_gathered(NodeId to);
+  [[nodiscard]] bool send_large(NodeId to, const Message& message);
 
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override;
   void stored(StoreToken token, bool ok) override;
@@ -156,8 +162,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   std::vector<PeerOutput> outputs_;  // few peers: a scan beats a hash
   std::string record_;
   std::string change_;
-  /// Large records of this turn: stored, sent and kept without a copy.
-  std::vector<boost::intrusive_ptr<ByteBlock>> lent_;
+  LargeRecords& large_records_;  // the store's
   /// The last large write sent in this turn.
   Replicate last_write_;
   LargeFrame last_frame_;

@@ -19,11 +19,11 @@ void Worker::handle(ArrivedLargeFrame& arrived) {
   receive_large(arrived.from, frame_in(*arrived.whole), arrived.whole);
 }
 
-void Worker::receive_large(NodeId from, const Frame& frame, boost::intrusive_ptr<ByteBlock> whole) {
+void Worker::receive_large(NodeId from, const Frame& frame,
+                           const boost::intrusive_ptr<ByteBlock>& whole) {
   if (driver_) {
     refresh_now();
-    driver_->lend(std::move(whole));
-    static_cast<void>(driver_->receive_frame(from, frame));
+    static_cast<void>(driver_->receive_large(from, frame, whole));
   }
 }
 

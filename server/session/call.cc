@@ -158,8 +158,18 @@ void Call::submit(const Operation& operation, OutcomeRenderer render) {
   own.access = access;
   own.bucket = bucket;
   own.timeout_ms = operation.quorum.timeout_ms;
+  send(operation, 0);
+}
+
+/// A large value goes on in the memory that it was received into.
+void Call::send(const Operation& operation, uint32_t part) {
   session_.note_asked();
-  hub().submit(token(0), spec(), operation);
+  if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
+    return hub().submit(token(part), spec(), operation);
+  }
+  Operation shared = operation;
+  shared.value = session_.parser_.share(operation.value.bytes());
+  hub().submit(token(part), spec(), shared);
 }
 
 void Call::start(std::unique_ptr<Task> task) {
@@ -210,8 +220,7 @@ void Call::ask(const Operation& operation, uint32_t part) {
   if (is_write(operation.kind)) {
     session_.note_write(operation.key, parts(part));
   }
-  session_.note_asked();
-  hub().submit(token(part), spec(), operation);
+  send(operation, part);
 }
 
 void Call::ask_at_once(const Operation& operation, uint32_t part) {

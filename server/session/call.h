@@ -48,6 +48,11 @@ class Call {
 
   /// Where the reply goes; it is whole when this Call ends.
   ReplyWriter& reply();
+  /// A bulk in the reply, which shares the memory of a large value.
+  void reply_value(const Value& value) {
+    static_cast<void>(reply());
+    session_.write_value(sequence_, value);
+  }
   /// An error reply: `text` begins with its prefix, without '-'.
   void error(std::string_view text);
   /// Ends the command without a word (CLIENT REPLY OFF, SHUTDOWN).
@@ -109,6 +114,7 @@ class Call {
  private:
   TokenParts parts(uint32_t part) const { return session_.token_of(sequence_, part); }
 
+  void send(const Operation& operation, uint32_t part);
   void ask_at_once(const Operation& operation, uint32_t part);
   bool taken_by_transaction(const Operation& operation, OutcomeRenderer render);
 

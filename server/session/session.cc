@@ -560,8 +560,9 @@ void Session::shrink_idle() {
 
 size_t Session::memory_bytes() const {
   return sizeof(*this) + parser_.capacity_bytes() + waiting_input_.capacity_bytes() +
-         writer_.buffer().capacity_bytes() + early_bytes_ + pushed_.capacity_bytes() +
-         undelivered_bytes_ + slots_.capacity_bytes() + batch_.capacity() * sizeof(ParsedRequest) +
+         writer_.buffer().capacity_bytes() + large_replies_.held_bytes() + early_bytes_ +
+         pushed_.capacity_bytes() + undelivered_bytes_ + slots_.capacity_bytes() +
+         batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
          listened().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);

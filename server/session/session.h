@@ -19,6 +19,7 @@
 #include "server/session/client_memory.h"
 #include "server/session/input_queue.h"
 #include "server/session/key_conflicts.h"
+#include "server/session/large_replies.h"
 #include "server/session/reply_slot.h"
 #include "server/session/token.h"
 #include "server/session/transaction.h"
@@ -76,9 +77,11 @@ class Session {
   /// The client sends nothing more. What it has sent is executed and answered, then the session
   /// wants to be closed.
   void end_input();
-  /// Bytes to send now. Valid until process(), consumed() or any answer of the service.
+  /// Bytes to send now; more may follow them at once. Valid until process(), consumed() or any
+  /// answer of the service.
   std::string_view output() const {
-    return killed_ || is_held_ ? std::string_view() : writer_.view().substr(sent_bytes_);
+    return killed_ || is_held_ ? std::string_view()
+                               : large_replies_.next(writer_.view(), sent_bytes_);
   }
   void consumed(size_t size);
   /// So much of what was consumed has not arrived, as far as the driver can tell.
@@ -240,7 +243,9 @@ class Session {
   size_t free_input_bytes() const {
     return std::max(parser_.capacity_bytes(), parser_.buffered_bytes()) - parser_.buffered_bytes();
   }
-  size_t pending_output_bytes() const { return writer_.size() - sent_bytes_; }
+  size_t pending_output_bytes() const {
+    return writer_.size() - sent_bytes_ + large_replies_.unsent_bytes();
+  }
   /// Ends a connection whose client takes too little of what it is told.
   void check_output_limit();
   [[gnu::noinline]] void enforce_output_limit();
@@ -305,6 +310,7 @@ class Session {
   uint32_t push_slot(const CommandSpec* spec);
 
   ReplyWriter& open_reply(uint32_t sequence);
+  void write_value(uint32_t sequence, const Value& value);
   void close_reply(uint32_t sequence);
   void flush_ready();
   void flush_pushed();
@@ -349,6 +355,7 @@ class Session {
 
   ReplyWriter writer_;               // its buffer is the output
   size_t sent_bytes_ = 0;            // of it
+  LargeReplies large_replies_;       // that belong into it
   size_t reply_mark_ = 0;            // where the open reply begins
   size_t early_bytes_ = 0;           // replies that are ready before others ahead of them
   uint32_t long_replies_ = 0;        // see SessionSettings::long_replies_first

@@ -23,6 +23,15 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
   return writer_;
 }
 
+/// A large one is not copied if its reply goes straight to a client.
+void Session::write_value(uint32_t sequence, const Value& value) {
+  if (value.size() < kLargeValueBytes || !value.is_owned() || sequence != slots_.head() ||
+      is_of_script() || slots_.at(sequence).suppressed || killed_ || closed_) [[likely]] {
+    return writer_.bulk(value.bytes());
+  }
+  large_replies_.add(writer_.bulk_around(value.size()), value);
+}
+
 void Session::close_reply(uint32_t sequence) {
   ReplySlot& slot = slots_.at(sequence);
   slot.ready = true;
@@ -30,7 +39,10 @@ void Session::close_reply(uint32_t sequence) {
   if (slot.suppressed || killed_ || closed_) {
     writer_.buffer().truncate(reply_mark_);
   }
-  const size_t bytes = writer_.size() - reply_mark_;
+  size_t bytes = writer_.size() - reply_mark_;
+  if (!large_replies_.empty() && sequence == slots_.head()) [[unlikely]] {
+    bytes += large_replies_.bytes_behind(reply_mark_);
+  }
   if (is_limited_) {
     user_->meter().add_reply(user_->limits(), bytes, hub_.service().mono_us());
   }
@@ -76,10 +88,11 @@ void Session::flush_pushed() {
 }
 
 void Session::consumed(size_t size) {
-  require(size <= pending_output_bytes(), "no more is sent than there is");
+  require(size <= large_replies_.next(writer_.view(), sent_bytes_).size(),
+          "no more is sent than there is");
   ++hub_.stats().writes;
   hub_.stats().bytes_sent += size;
-  sent_bytes_ += size;
+  sent_bytes_ += large_replies_.consume(sent_bytes_, size) ? 0 : size;
   info_.last_active_ms = hub_.service().cluster_now_ms();
   if (sent_bytes_ == writer_.size()) {
     sent_bytes_ = 0;
@@ -92,6 +105,7 @@ void Session::consumed(size_t size) {
     ReplyBuffer rest;
     rest.append(writer_.view().substr(sent_bytes_));
     std::swap(writer_.buffer(), rest);
+    large_replies_.shift(sent_bytes_);
     sent_bytes_ = 0;
   }
   if (stalled_ && has_room()) {

@@ -116,6 +116,7 @@ bool Session::must_finish() {
 void Session::drop_output() {
   writer_.buffer().reset(0);
   sent_bytes_ = 0;
+  large_replies_ = LargeReplies();
   pushed_.reset(0);
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     slots_.at(slots_.head() + i).early.reset(0);

@@ -95,7 +95,7 @@ bool DirectStore::deliver(StoreClient& client) {
       continue;
     }
     const RangeContent content = range.take_content();
-    content.entries(partitions_, &entries_);
+    content.entries(partitions_, &large_records_, &entries_);
     client.range_read(token, content.status.ok(), entries_, content.done);
     has_delivered = true;
   }

@@ -31,7 +31,7 @@ class DirectStore final : public StateStore {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
-  void flush() override {}
+  void flush() override { large_records_.clear(); }
   bool deliver(StoreClient& client) override;
   void stop() override { pinned_.reset(); }
 

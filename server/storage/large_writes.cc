@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kLargeRecordBytes = size_t{1} << 20;
 
 bool is_large(const GroupedWrite& write) {
-  return write.record.size() > kLargeRecordBytes && !write.is_void;
+  return (write.record.size() > kLargeRecordBytes || write.unencoded != nullptr) && !write.is_void;
 }
 
 }  // namespace
@@ -28,6 +28,11 @@ void LargeWrites::add(const GroupedWrite& write) {
   entry.write = write;
   entry.write.stored_key = entry.stored_key;
   entry.write.record.own();
+  if (write.unencoded != nullptr) {
+    entry.unencoded = *write.unencoded;
+    entry.unencoded.state.own();
+    entry.write.unencoded = &entry.unencoded;
+  }
 }
 
 void LargeWrites::add(RangeAsked range) {
@@ -92,6 +97,8 @@ void LargeWrites::move_to(Entry& entry, WriteGroup* group) {
   if (entry.range) {
     group->ranges.push_back(std::move(*entry.range));
   } else {
+    entry.write.record = entry.write.encoded();
+    entry.write.unencoded = nullptr;
     group->add(entry.write);
   }
 }

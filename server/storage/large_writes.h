@@ -18,7 +18,7 @@ class LargeWrites {
  public:
   /// Whether the write has to go this way.
   [[nodiscard]] bool takes(const GroupedWrite& write) const;
-  /// Copies the key, and the record where it is borrowed.
+  /// Copies the key, and the record or state where it is borrowed.
   void add(const GroupedWrite& write);
   void add(RangeAsked range);
   bool empty() const { return entries_.empty(); }
@@ -37,6 +37,7 @@ class LargeWrites {
 
   struct Entry {
     std::string stored_key;
+    UnencodedRecord unencoded;
     GroupedWrite write;
     std::optional<RangeAsked> range;  // in place of a write
     bool is_under_way = false;

@@ -32,13 +32,18 @@ std::string without_values(const KeyRef& key, std::string_view record) {
 
 }  // namespace
 
-bool RangeContent::entries(const KeyPartitions& partitions, std::vector<RangeEntry>* out) const {
+bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_hand,
+                           std::vector<RangeEntry>* out) const {
+  for (const CheckedRecord& checked : large) {
+    in_hand->add(checked);
+  }
   out->clear();
   bool all_sound = true;
   std::string_view rest = bytes;
   for (const Piece& piece : pieces) {
     RangeEntry entry;
-    entry.record = rest.substr(piece.key_size, piece.record_size);
+    const bool follows = piece.record == nullptr;
+    entry.record = {follows ? rest.data() + piece.key_size : piece.record, piece.record_size};
     if (decode_stored_key(rest.substr(0, piece.key_size), partitions, &entry.key)) {
       // By patterns that came since it was read, it may be another layer's.
       if (is_of_all_layers || entry.key.partition == partition) {
@@ -47,9 +52,28 @@ bool RangeContent::entries(const KeyPartitions& partitions, std::vector<RangeEnt
     } else {
       all_sound = false;
     }
-    rest.remove_prefix(piece.key_size + piece.record_size);
+    rest.remove_prefix(piece.key_size + (follows ? piece.record_size : 0));
   }
   return all_sound;
+}
+
+// What takes long about a large record is done here, not by the worker.
+void RangeRead::add(std::string_view stored_key, std::string_view record,
+                    const KeyPartitions& partitions) {
+  content_bytes_ += stored_key.size() + record.size();
+  content_.bytes.append(stored_key);
+  content_.pieces.push_back({stored_key.size(), record.size()});
+  KeyRef key;
+  if (record.size() < kLargeValueBytes || !decode_stored_key(stored_key, partitions, &key) ||
+      !has_right_checksum(key, record)) {
+    content_.bytes.append(record);
+    return;
+  }
+  content_.large.push_back({key.hash, Value::copied(record)});
+  content_.pieces.back().record = content_.large.back().record.bytes().data();
+  if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
+    content_.large.push_back({key.hash, std::move(delivered)});
+  }
 }
 
 bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) {
@@ -81,7 +105,7 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) 
     }
     is_full = !content_.pieces.empty() &&
               (content_.pieces.size() >= range.entries_max ||
-               content_.bytes.size() + stored_key.size() + record.size() > range.bytes_max);
+               content_bytes_ + stored_key.size() + record.size() > range.bytes_max);
     if (is_full) {
       return false;
     }
@@ -89,8 +113,7 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) 
       bare = without_values(key, record);
       record = bare;
     }
-    content_.bytes.append(stored_key).append(record);
-    content_.pieces.push_back({stored_key.size(), record.size()});
+    add(stored_key, record, partitions);
     return true;
   };
   content_.status = engine.scan(begin, bounds.end, look);

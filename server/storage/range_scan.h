@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "plugins/api/engine.h"
+#include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
 
 namespace kindred {
@@ -21,12 +22,16 @@ struct RangeContent {
   struct Piece {
     size_t key_size;
     size_t record_size;
+    const char* record = nullptr;  // null: it follows the key
   };
   std::vector<Piece> pieces;
+  /// Large records lie here instead. So does what a large hint is to be delivered as.
+  std::vector<CheckedRecord> large;
 
   /// Views into this, the partition's alone; false where a stored key is damaged, which is left
-  /// out.
-  bool entries(const KeyPartitions& partitions, std::vector<RangeEntry>* out) const;
+  /// out. Adds the large records to `in_hand`.
+  bool entries(const KeyPartitions& partitions, LargeRecords* in_hand,
+               std::vector<RangeEntry>* out) const;
 };
 
 /// A part of a partition being read. The keys of other layers between its own cost time too: it
@@ -45,10 +50,13 @@ class RangeRead {
   RangeContent take_content() { return std::move(content_); }
 
  private:
+  void add(std::string_view stored_key, std::string_view record, const KeyPartitions& partitions);
+
   FetchRange range_;       // its after_key is
   std::string after_key_;  // this
   std::string next_;       // the stored key to go on at after a pause
   RangeContent content_;
+  size_t content_bytes_ = 0;
 };
 
 /// What is found at start.

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "plugins/api/status.h"
+#include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
 
@@ -56,6 +57,13 @@ class StateStore {
                                                 Durability durability, StoreToken token) {
     return store(key, record.bytes(), durability, token);
   }
+  /// The same for a state with large values that has no record yet, so that the caller's thread
+  /// need not copy them.
+  [[nodiscard]] virtual StoreStatus store_unencoded(const KeyRef& key, const State& state,
+                                                    Durability durability, StoreToken token) {
+    return store_owned(key, large_records_.share(large_records_.encode(key, state)), durability,
+                       token);
+  }
   /// `change`: what encode_collection_change() made, of a record that is there. Needs SplitRecords.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,
                                           Durability durability, StoreToken token) = 0;
@@ -78,11 +86,14 @@ class StateStore {
 
   /// Needed for reading ranges; before the first of them.
   void set_partitions(const KeyPartitions& partitions) { partitions_ = partitions; }
+  /// Has the large records that were loaded or read in this turn; flush() clears it.
+  LargeRecords& large_records() { return large_records_; }
   /// Writes that the engine refused; after stop() of all.
   uint64_t failed_writes() const { return failed_writes_; }
 
  protected:
   KeyPartitions partitions_;
+  LargeRecords large_records_;
   uint64_t failed_writes_ = 0;
 };
 

@@ -243,7 +243,7 @@ void StorageThreads::write_large(const GroupedWrite& write) {
   plugins::Status status = held_ != nullptr ? held_->let_go() : plugins::Status();
   if (status.ok()) {
     const std::string changed = write.is_change ? change_key(write.stored_key) : std::string();
-    status = engine_.put(write.is_change ? changed : write.stored_key, write.record.bytes(),
+    status = engine_.put(write.is_change ? changed : write.stored_key, write.encoded().bytes(),
                          engine_durability(write.durability));
   }
   {
@@ -375,6 +375,12 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   result.status = engine_.get(result.stored_key, &result.record);
   result.found = result.status.ok();
   result.ok = result.found || result.status.not_found();
+  KeyRef key;
+  key.hash = asked.key_hash;
+  if (result.found && result.record.size() >= kLargeValueBytes &&
+      has_right_checksum(key, result.record)) {
+    result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
+  }
   return result;
 }
 

@@ -24,6 +24,7 @@ namespace kindred {
 struct StorageRead {
   StoreToken token = 0;
   std::string stored_key;        // a load
+  uint64_t key_hash = 0;         // of its key
   std::vector<RangeRead> range;  // or one of these
 };
 
@@ -46,6 +47,7 @@ struct StorageResult {
   StoreToken token = 0;
   std::string stored_key;  // kLoad
   std::string record;      // as found
+  CheckedRecord checked;   // in its place, where it is large and sound
   RangeContent content;    // kRange
 };
 

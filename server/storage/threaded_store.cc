@@ -38,7 +38,7 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
-    return write->is_change ? LoadStatus::kPending : read_record(key, write->record.bytes(), state);
+    return write->is_change ? LoadStatus::kPending : read_unstored(key, *write, state);
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
     case plugins::TryGet::kFound:
@@ -50,6 +50,31 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
       break;
   }
   return LoadStatus::kPending;
+}
+
+/// A record whose checksum this node has made or checked. That of a large one is not checked again.
+LoadStatus ThreadedStore::read_own(const KeyRef& key, const Value& record, State* state) {
+  if (record.size() < kLargeValueBytes || !record.is_owned()) [[likely]] {
+    return read_record(key, record.bytes(), state);
+  }
+  large_records_.add(CheckedRecord{key.hash, record});
+  return large_records_.decode(key, record.bytes(), state) ? LoadStatus::kLoaded
+                                                           : LoadStatus::kCorrupt;
+}
+
+LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& write,
+                                        State* state) {
+  if (write.unencoded == nullptr) [[likely]] {
+    return read_own(key, write.record, state);
+  }
+  *state = write.unencoded->state;
+  return LoadStatus::kLoaded;
+}
+
+void ThreadedStore::ask_engine(std::string stored_key) {
+  StorageRead& read = loads_.emplace_back();
+  read.key_hash = loading_.at(stored_key).hash;
+  read.stored_key = std::move(stored_key);
 }
 
 const GroupedWrite* ThreadedStore::find_unstored(std::string_view stored_key) const {
@@ -79,7 +104,7 @@ void ThreadedStore::load(const KeyRef& key, StoreToken token) {
   if (has_unstored_change(stored_key_)) {
     behind_changes_.push_back(stored_key_);
   } else {
-    loads_.emplace_back().stored_key = stored_key_;
+    ask_engine(stored_key_);
   }
 }
 
@@ -90,29 +115,37 @@ StoreStatus ThreadedStore::store(const KeyRef& key, std::string_view record, Dur
 
 StoreStatus ThreadedStore::store_owned(const KeyRef& key, Value record, Durability durability,
                                        StoreToken token) {
-  encode_stored_key(key, &stored_key_);
   GroupedWrite write;
-  write.stored_key = stored_key_;
   write.record = std::move(record);
-  write.durability = durability;
-  write.wants_answer = durability != Durability::kMemory;
-  write.token = token;
-  add(write);
-  return write.wants_answer ? StoreStatus::kPending : StoreStatus::kDone;
+  return add_asked(key, &write, durability, token);
+}
+
+StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state,
+                                           Durability durability, StoreToken token) {
+  UnencodedRecord unencoded{KeyRef(), state};
+  unencoded.key.hash = key.hash;
+  GroupedWrite write;
+  write.unencoded = &unencoded;
+  return add_asked(key, &write, durability, token);
 }
 
 StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Durability durability,
                                  StoreToken token) {
-  encode_stored_key(key, &stored_key_);
   GroupedWrite write;
-  write.stored_key = stored_key_;
   write.record = Value::borrowed(change);
-  write.durability = durability;
   write.is_change = true;
-  write.wants_answer = durability != Durability::kMemory;
-  write.token = token;
-  add(write);
-  return write.wants_answer ? StoreStatus::kPending : StoreStatus::kDone;
+  return add_asked(key, &write, durability, token);
+}
+
+StoreStatus ThreadedStore::add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
+                                     StoreToken token) {
+  encode_stored_key(key, &stored_key_);
+  write->stored_key = stored_key_;
+  write->durability = durability;
+  write->wants_answer = durability != Durability::kMemory;
+  write->token = token;
+  add(*write);
+  return write->wants_answer ? StoreStatus::kPending : StoreStatus::kDone;
 }
 
 void ThreadedStore::quarantine(const KeyRef& key) {
@@ -139,7 +172,7 @@ void ThreadedStore::add(const GroupedWrite& write) {
       return;
     }
     loading->second.overtaken = true;
-    loading->second.record = write.record;
+    loading->second.record = write.encoded();
     loading->second.record.own();
   }
 }
@@ -153,6 +186,7 @@ void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
 }
 
 void ThreadedStore::flush() {
+  large_records_.clear();
   if (!large_.empty()) [[unlikely]] {
     const auto is_grouped = [this](std::string_view stored_key) {
       return gathered_->find(stored_key) != nullptr ||
@@ -194,7 +228,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
         finish_load(result, client);
         break;
       case StorageResult::Kind::kRange:
-        result.content.entries(partitions_, &entries_);
+        result.content.entries(partitions_, &large_records_, &entries_);
         if (result.status.code == plugins::StatusCode::kCorruption) {
           client.engine_damaged(result.status.text());
         }
@@ -278,7 +312,7 @@ void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const Sho
   State lost;
   State instead;
   if (is_last) {
-    static_cast<void>(decode_record(key, write.record.bytes(), &lost));
+    static_cast<void>(read_unstored(key, write, &lost));
   }
   const bool is_shown = is_last && shown.known && decode_record(key, shown_record, &instead);
   if (is_shown || !write.wants_answer) {
@@ -309,9 +343,12 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
       }
       continue;
     }
-    const Value stored = unstored != nullptr ? unstored->record : loading.record;
-    if (unstored != nullptr || loading.overtaken) {
-      status = read_record(key, stored.bytes(), &state);
+    if (unstored != nullptr) {
+      status = read_unstored(key, *unstored, &state);
+    } else if (loading.overtaken) {
+      status = read_record(key, loading.record.bytes(), &state);
+    } else if (result.checked.record.size() != 0) {
+      status = read_own(key, result.checked.record, &state);
     } else if (result.ok) {
       status = read_record(key, result.found ? std::string_view(result.record) : "", &state);
     }
@@ -346,7 +383,7 @@ void ThreadedStore::load_behind_changes(StoreClient& client) {
     if (has_unstored_change(stored_key)) {
       load_again(stored_key, client);
     } else {
-      loads_.emplace_back().stored_key = std::move(stored_key);
+      ask_engine(std::move(stored_key));
     }
   }
 }

@@ -31,6 +31,8 @@ class ThreadedStore final : public StateStore {
                                   StoreToken token) override;
   [[nodiscard]] StoreStatus store_owned(const KeyRef& key, Value record, Durability durability,
                                         StoreToken token) override;
+  [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
+                                            Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
@@ -60,6 +62,11 @@ class ThreadedStore final : public StateStore {
 
   /// Null: nothing of the key is on its way to the engine.
   const GroupedWrite* find_unstored(std::string_view stored_key) const;
+  LoadStatus read_own(const KeyRef& key, const Value& record, State* state);
+  LoadStatus read_unstored(const KeyRef& key, const GroupedWrite& write, State* state);
+  void ask_engine(std::string stored_key);
+  StoreStatus add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
+                        StoreToken token);
   void add(const GroupedWrite& write);
   void finish_writes(const StorageResult& result, StoreClient& client);
   void finish_large(const StorageResult& result, StoreClient& client);

@@ -7,11 +7,18 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/record/record.h"
 #include "replication/causal/value.h"
 #include "replication/ports/ports.h"
 #include "server/storage/range_scan.h"
 
 namespace kindred {
+
+/// A state whose record is made by the thread that writes it.
+struct UnencodedRecord {
+  KeyRef key;  // its hash alone
+  State state;
+};
 
 /// One write on its way to the engine.
 struct GroupedWrite {
@@ -23,6 +30,12 @@ struct GroupedWrite {
   bool is_void = false;        // a change of what the engine refused
   bool wants_answer = false;
   StoreToken token = 0;
+  const UnencodedRecord* unencoded = nullptr;  // in place of `record`; never in a group
+
+  /// `record`, or a copy of the state's values where it is yet to be made.
+  Value encoded() const {
+    return unencoded != nullptr ? encode_large_record(unencoded->key, unencoded->state) : record;
+  }
 };
 
 /// A range that is read behind a group's writes.

@@ -8,7 +8,7 @@ import redis
 from harness.cluster import Cluster, redis_cli
 from harness.wait import wait_until
 
-DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group"}
+DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000}
 KEYS = 3000
 FUNCTION = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 

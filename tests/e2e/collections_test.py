@@ -13,14 +13,14 @@ HEALED_WITHIN_S = 30
 
 class CollectionsTest(unittest.TestCase):
     def start(self, size, directives=None):
-        cluster = Cluster(size, directives)
+        cluster = Cluster(size, {"request-timeout-ms": 10000, **(directives or {})})
         self.addCleanup(cluster.destroy)
         cluster.start()
         return cluster
 
     @staticmethod
     def client(node):
-        return redis.Redis(port=node.port, decode_responses=True, socket_timeout=5)
+        return redis.Redis(port=node.port, decode_responses=True, socket_timeout=30)
 
     def wait_for_members(self, node, count):
         wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred"), 30,

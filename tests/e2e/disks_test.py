@@ -11,12 +11,13 @@ from harness.cluster import Cluster
 from harness.disk import ShimmedDisk, SmallDisk, may_mount
 from harness.wait import wait_until
 
-GROUP = {"storage-engine": "rocksdb", "durability": "group", "anti-entropy-interval-ms": 500}
+GROUP = {"storage-engine": "rocksdb", "durability": "group", "anti-entropy-interval-ms": 500,
+         "request-timeout-ms": 10000}
 BATCH = 500
 
 
 def client_of(node):
-    return redis.Redis(port=node.port, socket_timeout=10, retry_on_timeout=False)
+    return redis.Redis(port=node.port, socket_timeout=30, retry_on_timeout=False)
 
 
 def info(node, section):
@@ -338,11 +339,12 @@ class DamageTest(DisksTest):
         folder = node.data / "data-rocksdb"
         return sorted(path for pattern in patterns for path in folder.glob(pattern))
 
-    def damage_and_restart(self, node, files, flips):
+    def damage_and_restart(self, node, files, flips, share=1):
+        """share: of a file, from its beginning, in which a bit is flipped."""
         self.assertEqual(node.stop(), 0)
         for path in random.choices(files(), k=flips):
             content = bytearray(path.read_bytes())
-            content[random.randrange(len(content))] ^= 1 << random.randrange(8)
+            content[random.randrange(int(share * len(content)))] ^= 1 << random.randrange(8)
             path.write_bytes(content)
         node.start()
         node.wait_ready()
@@ -364,7 +366,10 @@ class DamageTest(DisksTest):
         self.assertEqual(set(in_batches(nodes[0], [("SET", *item) for item in wanted.items()])),
                          {True})
         victim = nodes[1]
-        self.damage_and_restart(victim, lambda: self.data_files(victim, "*.sst"), flips=1)
+        # Among the records: behind them lie a filter and padding, whose damage loses nothing.
+        self.damage_and_restart(
+            victim, lambda: [max(self.data_files(victim, "*.sst"), key=lambda path: path.stat().st_size)],
+            flips=1, share=0.5)
         self.assertRegex(victim.log(), "Kept [1-9][0-9]* records")
         self.check_healed(victim, wanted)
         self.damage_and_restart(

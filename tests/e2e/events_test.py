@@ -43,9 +43,13 @@ class EventsTest(unittest.TestCase):
             events.append((0, "rpush", f"{name}:list:{number}"))
         return events
 
-    def assert_each_heard(self, listeners, events):
-        for heard in self.heard(listeners, after_ms=1000):
-            self.assertCountEqual(heard, events)
+    def assert_each_heard(self, listeners, events, after_ms=1000):
+        # Events of different keys have no order: the first mark's may pass some after a stall.
+        heard = self.heard(listeners, after_ms=after_ms)
+        if any(len(some) < len(events) for some in heard):
+            heard = [some + late for some, late in zip(heard, self.heard(listeners, after_ms=1000))]
+        for some in heard:
+            self.assertCountEqual(some, events)
 
     def test_each_is_heard_once_at_each_node_while_one_is_killed_and_started(self):
         self.start("EA")
@@ -68,8 +72,7 @@ class EventsTest(unittest.TestCase):
                 pipeline.set(f"k:{number}", "v", px=200 + 10 * number)
             pipeline.execute()
         self.cluster.add_node().start()
-        for heard in self.heard(self.listeners, after_ms=7000):
-            self.assertCountEqual(heard, [(0, "expired", f"k:{number}") for number in range(600)])
+        self.assert_each_heard(self.listeners, [(0, "expired", f"k:{number}") for number in range(600)], after_ms=7000)
         self.assertEqual(self.clients[0].info("kindred")["members_up"], 4)
 
     def test_a_key_that_nobody_touches_is_expired_within_a_second_and_not_deleted(self):

@@ -277,11 +277,12 @@ class MovingTest(unittest.TestCase):
 
     def test_a_damaged_file_is_told_before_anything_is_moved(self):
         fill(self.redis, 700)
+        self.redis.set("probe", "flip-me-here")  # too short to be compressed
         file = self.saved_file()
         whole = file.read_bytes()
         place = f"127.0.0.1:{self.port}"
         for damaged, why in ((whole[:len(whole) // 2], f"the file ends too early, at byte {len(whole) // 2}"),
-                             (whole[:-20] + bytes([whole[-20] ^ 1]) + whole[-19:], "damaged|no length|too early")):
+                             (whole.replace(b"flip-me-here", b"flop-me-here"), "checksum of the whole file is wrong")):
             file.write_bytes(damaged)
             code, _, said = self.transfer("import", file, place)
             self.assertEqual(code, 1)

@@ -8,6 +8,8 @@ import unittest
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent)]
 
+from harness.cluster import Cluster  # noqa: E402
+
 
 class Result(unittest.TextTestResult):
     """Prints each test with its time, and counts those that passed: an error of a whole class is a
@@ -29,6 +31,7 @@ class Result(unittest.TextTestResult):
 
 
 def main(patterns, folder=HERE):
+    Cluster.USUAL = {"workers": 2}  # also on a small machine, requests are to pass from worker to worker
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{pattern}*" for pattern in patterns] or None
     suite = loader.discover(str(folder), pattern="*_test.py")

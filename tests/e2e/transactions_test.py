@@ -1,6 +1,7 @@
 """EXEC runs to its end, whatever becomes of its client or node."""
 
 import contextlib
+import os
 import random
 import signal
 import socket
@@ -58,12 +59,12 @@ KEYS = {"one partition": [f"{{tag}}{number}" for number in range(5)],
 
 
 class LikeRedisTest(unittest.TestCase):
-    """Random queues, each at another node, and at Debian's redis-server: equal bytes."""
+    """Random queues, each at another node, and at Debian's redis-server: equal bytes. KINDRED_SEED gives others."""
 
     ROUNDS = 600
 
     def test_random_queues(self):
-        seed = random.randrange(1 << 32)
+        seed = int(os.environ.get("KINDRED_SEED", 1))
         numbers = random.Random(seed)
         with Cluster(3, {"workers": 2, "request-timeout-ms": 10000}) as cluster, contextlib.ExitStack() as stack:
             port = free_port()

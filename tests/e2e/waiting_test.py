@@ -213,20 +213,19 @@ class WaitingTest(unittest.TestCase):
     def test_nothing_is_taken_for_a_client_that_has_gone(self):
         adder = self.client(0)
         for number in range(60):
+            key = f"jobs:{number}"  # what is put back may come after the next round has begun
             with socket.create_connection(("127.0.0.1", self.cluster.ports[number % 3])) as gone:
-                gone.sendall(b"BZPOPMIN jobs 0\r\n")
+                gone.sendall(f"BZPOPMIN {key} 0\r\n".encode())
                 self.wait_blocked(1)
                 if number % 2 == 0:
                     gone.close()
-                    adder.zadd("jobs", {f"job:{number}": 1})
+                    adder.zadd(key, {"job": 1})
                 else:  # both at once: who is there to read it gets it
-                    adder.zadd("jobs", {f"job:{number}": 1})
+                    adder.zadd(key, {"job": 1})
                     gone.shutdown(socket.SHUT_RDWR)
             self.wait_blocked(0)
             if number % 2 == 0:
-                wait_until(lambda n=number: adder.zscore("jobs", f"job:{n}") is not None, 5,
-                           f"job:{number} is there")
-            adder.delete("jobs")
+                wait_until(lambda its=key: adder.zscore(its, "job") is not None, 5, f"{key} has its job")
 
     def test_client_unblock(self):
         client = self.client(0)

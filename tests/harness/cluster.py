@@ -63,10 +63,12 @@ class Cluster:
     prefix: a command that runs the server, such as valgrind and its options.
     """
 
+    USUAL = {}  # directives of all clusters of this process, unless they say otherwise
+
     def __init__(self, size, directives=None, prefix=(), ready_timeout_s=READY_TIMEOUT_S):
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-"))
         self._ready_timeout_s = ready_timeout_s
-        self._directives = directives or {}
+        self._directives = {**self.USUAL, **(directives or {})}
         self._prefix = prefix
         ports = [(free_port(), free_port()) for _ in range(size)]
         seeds = [peer for _, peer in ports] if size > 1 else []

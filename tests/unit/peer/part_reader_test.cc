@@ -8,6 +8,7 @@
 #include "protocol/peer/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
+#include "replication/causal/write.h"
 
 namespace kindred {
 namespace {
@@ -15,7 +16,11 @@ namespace {
 constexpr FrameOrigin kOrigin{7, 1};
 
 std::string bytes_of(const LargeFrame& frame) {
-  return std::string(frame.begin) + std::string(frame.rest.bytes());
+  std::string bytes;
+  while (bytes.size() < frame.size()) {
+    bytes += frame.from(bytes.size()).substr(0, kPartBytes);
+  }
+  return bytes;
 }
 
 Replicate write_of(std::string_view record) {
@@ -42,7 +47,7 @@ std::string read(std::string_view bytes, size_t cut) {
   }
   const auto whole = reader.take();
   EXPECT_FALSE(reader.has_begun());
-  return {whole->data(), whole->size()};
+  return {whole->data() + kHeadRoomBytes, whole->size() - kHeadRoomBytes};
 }
 
 TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
@@ -60,6 +65,42 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
   EXPECT_TRUE(bytes_of(shared) == bytes_of(frame));
   EXPECT_EQ(shared.id, write.id);
   EXPECT_EQ(builder.message_count(), 0U);
+}
+
+TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
+  const std::string load(kPartBytes + 1, 'l');
+  FetchReply fetched;
+  fetched.id = 7;
+  fetched.has_record = true;
+  fetched.record = load;
+  Operation set;
+  set.kind = OpKind::kSet;
+  set.key = make_key("a large one", 256);
+  set.value = Value::borrowed(load);
+  PassOn request;
+  request.id = 7;
+  request.operation = &set;
+  Outcome got;
+  const NewVersion version{Dot{64, 3}, 1234, Value::borrowed(load), kTypeString};
+  apply_register(got.state, version.dot, &version);
+  PassOnReply reply;
+  reply.id = 7;
+  reply.outcome = &got;
+  const RangeEntry entries[] = {{set.key, "small"}, {set.key, load}};
+  FetchRangeReply page;
+  page.id = 7;
+  page.entries = entries;
+  for (const Message& message :
+       {Message(fetched), Message(request), Message(reply), Message(page)}) {
+    ASSERT_EQ(load_of(message).bytes().data(), load.data()) << message.index();
+    const LargeFrame frame = large_frame_of(message, Value::copied(load), kOrigin);
+    FrameBuilder builder;
+    ASSERT_TRUE(builder.append(message));
+    EXPECT_TRUE(bytes_of(frame) == builder.finish(kOrigin)) << message.index();
+    EXPECT_EQ(frame.id, 7U);
+  }
+  got.replicas.emplace_back();
+  EXPECT_EQ(load_of(reply).size(), 0U) << "a report follows the value";
 }
 
 TEST(FrameBuilderTest, ALargeMessageIsAloneInItsFrame) {

@@ -300,8 +300,19 @@ TEST(LargeRecord, HasTheSameBytes) {
     if (state.never_written()) {
       continue;
     }
-    boost::intrusive_ptr<ByteBlock> block;
-    EXPECT_EQ(encode_large_record(kKey, state, &block), encode(state));
+    EXPECT_EQ(encode_large_record(kKey, state).bytes(), encode(state));
+    if (state.siblings.empty()) {
+      continue;
+    }
+    // The same where the record is made around the last value.
+    State around = state;
+    Value& last = around.siblings.back().value;
+    const auto block = ByteBlock::make(static_cast<uint32_t>(kHeadRoomBytes + last.size()));
+    std::copy_n(last.bytes().data(), last.size(), block->data() + kHeadRoomBytes);
+    last = Value::with_room(block, {block->data() + kHeadRoomBytes, last.size()});
+    const Value record = encode_large_record(kKey, around);
+    EXPECT_EQ(record.bytes(), encode(state));
+    EXPECT_EQ(record.contains(last.bytes()), !record_head(state).empty());
   }
 }
 

@@ -232,6 +232,55 @@ TEST(RequestParser, AnAnnouncedBulkIsNotAllocatedBeforeItArrives) {
   EXPECT_LT(relocations, 10U);
 }
 
+TEST(RequestParser, LargeArgumentsComeWholeHoweverTheyAreCut) {
+  const std::string first(kLargeValueBytes, 'a');
+  const std::string second(3 * kLargeValueBytes + 1, 'b');
+  const std::string key(5000, 'k');
+  const std::vector<std::string> words = {"MSET", "k", first, key, second, "last", "x"};
+  std::string request = "*7\r\n";
+  std::vector<size_t> ends;
+  for (const std::string& word : words) {
+    request.append("$").append(std::to_string(word.size())).append("\r\n").append(word);
+    ends.push_back(request.size());
+    request += "\r\n";
+  }
+  RequestLimits limits;
+  for (const size_t end : {ends[2], ends[4]}) {
+    for (size_t cut = end - 2; cut <= end + 3; ++cut) {
+      const std::vector<size_t> cuts = {30, ends[3] + 20, cut, request.size() + 30};
+      for (const size_t limit : {request.size(), request.size() - 1}) {
+        limits.query_buffer_limit = limit;
+        RequestParser parser(limits);
+        std::vector<size_t> ascending = cuts;
+        std::sort(ascending.begin(), ascending.end());
+        const Outcome outcome = parse_cut(parser, request + request, ascending);
+        const bool fits = limit == request.size();
+        EXPECT_EQ(outcome.status, fits ? ParseStatus::kNeedMore : ParseStatus::kCloseSilently);
+        EXPECT_TRUE(outcome.requests == std::vector(fits ? 2 : 0, words)) << cut;
+      }
+    }
+  }
+}
+
+TEST(RequestParser, ALargeArgumentIsSharedAndOutlivesItsRequest) {
+  const RequestLimits limits;
+  RequestParser parser(limits);
+  Request request;
+  receive(parser, "*2\r\n$4\r\nECHO\r\n$" + std::to_string(kLargeValueBytes) + "\r\nvv");
+  ASSERT_EQ(parser.next(request), ParseStatus::kNeedMore);
+  receive(parser, std::string(kLargeValueBytes - 2, 'v') + "\r\n");
+  EXPECT_GT(parser.buffered_bytes(), kLargeValueBytes);
+  ASSERT_EQ(parser.next(request), ParseStatus::kRequest);
+  EXPECT_EQ(parser.buffered_bytes(), 0U);
+  EXPECT_GT(parser.capacity_bytes(), kLargeValueBytes);
+  EXPECT_FALSE(parser.share(request.args[0]).is_owned());
+  const Value kept = parser.share(request.args[1]);
+  EXPECT_EQ(kept.bytes().data(), request.args[1].data());
+  parser.shrink_idle();
+  EXPECT_EQ(parser.capacity_bytes(), 0U);
+  EXPECT_TRUE(kept.bytes() == std::string(kLargeValueBytes, 'v'));
+}
+
 TEST(RequestParser, ManyEmptyArgumentsAnnouncedCostNothingBeforeTheyArrive) {
   const RequestLimits limits;
   RequestParser parser(limits);

@@ -44,6 +44,31 @@ TEST_F(FlowTest, RepliesLeaveInTheOrderOfCommands) {
   EXPECT_EQ(session_.in_flight(), 0U);
 }
 
+TEST_F(FlowTest, LargeValuesLeaveAtTheirPlacesHoweverLittleIsTakenAtOnce) {
+  const std::string values[] = {std::string(100'000, 'a'), std::string(kLargeValueBytes, 'b'), "c",
+                                std::string(kLargeValueBytes + 1, 'd')};
+  receive(session_, line("MGET a b c d") + line("PING"));
+  ASSERT_EQ(asked(), 4U);
+  std::string wanted = "*4\r\n";
+  for (size_t i = 0; i < std::size(values); ++i) {
+    service().answer_value(i, values[i]);
+    wanted.append("$").append(std::to_string(values[i].size())).append("\r\n");
+    wanted.append(values[i]).append("\r\n");
+  }
+  resume();
+  wanted += "+PONG\r\n";
+  EXPECT_GT(session_.memory_bytes(), wanted.size());
+  std::string taken;
+  while (!session_.output().empty()) {
+    ASSERT_EQ(session_.pending_output_bytes(), wanted.size() - taken.size());
+    const std::string_view piece = session_.output().substr(0, 70'001);
+    taken += piece;
+    session_.consumed(piece.size());
+  }
+  EXPECT_TRUE(taken == wanted);
+  EXPECT_LT(session_.memory_bytes(), kLargeValueBytes);
+}
+
 TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   worker_.settings().operations_max = 2;
   Session& other = worker_.connect();

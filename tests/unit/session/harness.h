@@ -78,8 +78,11 @@ inline void receive(Session& session, std::string_view bytes) {
 
 /// Sends all output.
 inline std::string sent(Session& session) {
-  std::string bytes(session.output());
-  session.consumed(bytes.size());
+  std::string bytes;
+  do {
+    bytes += session.output();
+    session.consumed(session.output().size());
+  } while (!session.output().empty());
   return bytes;
 }
 

@@ -74,6 +74,7 @@ class RecordingClient final : public StoreClient {
   void engine_damaged(std::string_view) override { ++damages; }
   void loaded(StoreToken token, LoadStatus status, const State& state) override {
     loads.push_back({token, status, value_in(state)});
+    was_load_owned = !state.siblings.empty() && state.siblings.front().value.is_owned();
     if (on_loaded) {
       on_loaded(token);
     }
@@ -94,6 +95,7 @@ class RecordingClient final : public StoreClient {
   std::vector<Loss> losses;
   std::vector<StorageTrouble> troubles;
   int damages = 0;
+  bool was_load_owned = false;  // the last one
   std::vector<Stored> stores;
   std::vector<Loaded> loads;
   std::vector<Range> ranges;

@@ -195,6 +195,45 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsToldAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
+TEST_F(ThreadedStoreTest, ALargeStateIsSeenBeforeItHasARecordAndLoadedWithoutACopy) {
+  const State state = state_of(std::string(kLargeValueBytes, 'l'), 1);
+  EXPECT_EQ(store_->store_unencoded(key("k"), state, Durability::kSynced, 1),
+            StoreStatus::kPending);
+  State seen;
+  ASSERT_EQ(store_->try_load(key("k"), &seen), LoadStatus::kLoaded);
+  EXPECT_EQ(seen.siblings[0].value.bytes().data(), state.siblings[0].value.bytes().data());
+  deliver_stores(1);
+  store_->load(key("k"), 2);
+  deliver_loads(1);
+  EXPECT_TRUE(client_.loads[0].value == value_in(state));
+  EXPECT_TRUE(client_.was_load_owned);
+}
+
+TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
+  const std::string large(kLargeValueBytes, 'l');
+  for (const Stamp stamp : {1, 2}) {
+    EXPECT_EQ(store_->store_unencoded(key("k"), state_of(large, stamp), Durability::kSynced, stamp),
+              StoreStatus::kPending);
+  }
+  store_->stop();
+  std::string stored_key;
+  std::string record;
+  encode_stored_key(key("k"), &stored_key);
+  ASSERT_TRUE(engine_->get(stored_key, &record).ok());
+  EXPECT_TRUE(record == record_of(key("k"), large, 2));
+}
+
+TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsFoundOut) {
+  std::string record = record_of(key("k"), std::string(kLargeValueBytes, 'l'), 1);
+  record.back() = 'x';
+  std::string stored_key;
+  encode_stored_key(key("k"), &stored_key);
+  ASSERT_TRUE(engine_->put(stored_key, record, plugins::Durability::kNone).ok());
+  store_->load(key("k"), 2);
+  deliver_loads(1);
+  EXPECT_EQ(client_.loads[0].status, LoadStatus::kCorrupt);
+}
+
 TEST_F(ThreadedStoreTest, ARefusedWriteIsToldAndNotSeen) {
   plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kIoError)});
   EXPECT_EQ(store("k", "lost", Durability::kSynced, 1), StoreStatus::kPending);

@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstddef>
+#include <list>
+#include <string_view>
+#include <utility>
+
+#include "replication/causal/value.h"
+
+namespace kindred {
+
+/// Large values in a client's output. They are sent from where they lie, each at its place between
+/// the bytes of the output buffer. One thread.
+class LargeReplies {
+ public:
+  bool empty() const { return values_.empty(); }
+  size_t unsent_bytes() const { return held_bytes_ - first_sent_; }
+  size_t held_bytes() const { return held_bytes_; }
+
+  /// `value` is owned. `at`: its place in the buffer, behind those of all others.
+  void add(size_t at, Value value) {
+    held_bytes_ += value.size();
+    values_.push_back({at, std::move(value)});
+  }
+  /// Of those whose place is behind `at`.
+  size_t bytes_behind(size_t at) const {
+    size_t bytes = 0;
+    for (auto next = values_.rbegin(); next != values_.rend() && next->at > at; ++next) {
+      bytes += next->value.size();
+    }
+    return bytes;
+  }
+
+  /// What is to be sent next, where `sent` bytes of the buffer were.
+  std::string_view next(std::string_view buffer, size_t sent) const {
+    if (empty()) [[likely]] {
+      return buffer.substr(sent);
+    }
+    const Placed& first = values_.front();
+    return sent < first.at ? buffer.substr(sent, first.at - sent)
+                           : first.value.bytes().substr(first_sent_);
+  }
+  /// `size` bytes of next() were sent. False where they were the buffer's.
+  [[nodiscard]] bool consume(size_t sent, size_t size) {
+    if (empty() || sent < values_.front().at) [[likely]] {
+      return false;
+    }
+    first_sent_ += size;
+    if (first_sent_ == values_.front().value.size()) {
+      held_bytes_ -= std::exchange(first_sent_, 0);
+      values_.pop_front();
+    }
+    return true;
+  }
+  /// The buffer has lost its first `size` bytes, which were sent.
+  void shift(size_t size) {
+    for (Placed& placed : values_) {
+      placed.at -= size;
+    }
+  }
+
+ private:
+  struct Placed {
+    size_t at = 0;
+    Value value;
+  };
+
+  std::list<Placed> values_;
+  size_t held_bytes_ = 0;
+  size_t first_sent_ = 0;  // bytes of the first
+};
+
+}  // namespace kindred
