@@ -17,7 +17,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
-from harness.cluster import Cluster, redis_cli  # noqa: E402
+from harness.cluster import Cluster  # noqa: E402
 from harness.memory import resident_bytes  # noqa: E402
 from harness.wait import wait_for_time, wait_until  # noqa: E402
 
@@ -136,10 +136,10 @@ def show(phases, samples):
                   + (f"   {errors} of {len(within)} refused" if errors else ""), flush=True)
 
 
-def hints_pending(nodes):
-    return sum(int(line.split(":")[1]) for node in nodes
-               for line in redis_cli(node.port, "INFO", "replication").splitlines()
-               if line.startswith("hints_pending:"))
+def hints_pending(connections):
+    return sum(int(line.split(b":")[1]) for connection in connections
+               for line in connection.ask(b"INFO", b"replication").splitlines()
+               if line.startswith(b"hints_pending:"))
 
 
 def resident_mb(nodes):
@@ -170,8 +170,9 @@ def run_round(cluster, number, value_bytes, quiet_s):
     starts.wait()
     phases.append(("mending", time.time()))
     halted.resume()
+    connections = [Connection(node.port) for node in cluster.nodes]
     try:
-        wait_until(lambda: hints_pending(cluster.nodes) == 0, PATIENCE_S, "all hints are delivered")
+        wait_until(lambda: hints_pending(connections) == 0, PATIENCE_S, "all hints are delivered")
     except TimeoutError as error:
         print(f"  {error}")
     phases.append(("after", time.time()))

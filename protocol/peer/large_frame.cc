@@ -36,7 +36,8 @@ std::string before_value(PassOn message) {
 }
 
 // Here its length stands before it.
-std::string before_last_record(FetchRangeReply message, size_t load_bytes) {
+template <typename WithEntries>
+std::string before_last_record(WithEntries message, size_t load_bytes) {
   std::vector<RangeEntry> entries(message.entries.begin(), message.entries.end());
   entries.back().record = {};
   message.entries = entries;
@@ -73,6 +74,9 @@ std::string before_load(const Message& message, size_t load_bytes) {
   if (const auto* page = std::get_if<FetchRangeReply>(&message)) {
     return before_last_record(*page, load_bytes);
   }
+  if (const auto* write = std::get_if<LookedWrite>(&message)) {
+    return before_last_record(*write, load_bytes);
+  }
   return before_last_sibling(std::get<PassOnReply>(message), load_bytes);
 }
 
@@ -90,6 +94,10 @@ Value load_of(const Message& message) {
   }
   if (const auto* page = std::get_if<FetchRangeReply>(&message); page && !page->entries.empty()) {
     return Value::borrowed(page->entries.back().record);
+  }
+  if (const auto* write = std::get_if<LookedWrite>(&message);
+      write && !write->entries.empty() && write->follows.empty() && write->bases.empty()) {
+    return Value::borrowed(write->entries.back().record);
   }
   const auto* reply = std::get_if<PassOnReply>(&message);
   const bool ends_with_value = reply != nullptr && reply->status == PassOnStatus::kDone &&

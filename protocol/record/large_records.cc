@@ -24,21 +24,19 @@ Value LargeRecords::share(std::string_view bytes) const {
   return holder != nullptr ? holder->slice(bytes) : Value::copied(bytes);
 }
 
-// The last value must be out of a record of the key. The head names its dot, and a version's bytes
-// never change under its dot.
+// The last value must be the very bytes that end the record, or that these were copied from.
 std::string_view LargeRecords::find(const KeyRef& key, const State& state) const {
   const std::string head = record_head(state);
-  const auto has_value = [&](const CheckedRecord& checked) {
-    return checked.key_hash == key.hash &&
-           checked.record.contains(state.siblings.back().value.bytes());
-  };
-  if (head.empty() || std::none_of(checked_.begin(), checked_.end(), has_value)) {
+  if (head.empty()) {
     return {};
   }
-  const size_t size = kRecordChecksumBytes + head.size() + state.siblings.back().value.size();
+  const std::string_view value = state.siblings.back().value.bytes();
+  const char* const end = value.data() + value.size();
   for (const CheckedRecord& checked : checked_) {
     const std::string_view record = checked.record.bytes();
-    if (checked.key_hash == key.hash && record.size() == size &&
+    if ((record.data() + record.size() == end || checked.source_end == end) &&
+        checked.key_hash == key.hash &&
+        record.size() == kRecordChecksumBytes + head.size() + value.size() &&
         record.substr(kRecordChecksumBytes).starts_with(head)) {
       return record;
     }

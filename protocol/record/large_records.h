@@ -12,7 +12,8 @@ namespace kindred {
 /// A large record whose checksum is known to be right.
 struct CheckedRecord {
   uint64_t key_hash = 0;
-  Value record;  // owned
+  Value record;                      // owned
+  const char* source_end = nullptr;  // of the record whose last value it has a copy of
 };
 
 /// Whether a state has a value that is worth not being copied.

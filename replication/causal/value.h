@@ -138,6 +138,9 @@ class Value {
   size_t size() const { return bytes_.size(); }
   bool is_owned() const { return owner_ != nullptr || bytes_.empty(); }
 
+  /// Whether it is owned, and keeps little more memory alive than its own.
+  bool fills_its_block() const { return owner_ != nullptr && owner_->size() <= 2 * bytes_.size(); }
+
   /// Whether `part` lies within these bytes.
   bool contains(std::string_view part) const {
     return std::less_equal()(bytes_.data(), part.data()) &&

@@ -124,7 +124,7 @@ class ModifyBatches {
   /// What becomes of a key: all of it, or a change of a large collection.
   struct KeyWrite {
     KeyRef key;
-    std::string record;
+    Value record;  // owned
     LiveMark before;
     LiveMark after;  // where it is all
     Collection* large = nullptr;

@@ -100,7 +100,7 @@ std::vector<ReadRepair> ModifyBatches::plan_repairs(const Batch& batch,
         plan.nodes.push_back(ack.node);
       }
     }
-    plan.record = core_.ports.encode(plan.key.ref(), states[i]);
+    plan.record = core_.encode_to_keep(plan.key.ref(), states[i]);
   }
   return plans;
 }
@@ -152,13 +152,13 @@ void ModifyBatches::keep_hints(const Batch& batch, NodeId target, Now now) {
           if (held[i].large != nullptr || held[i].state.never_written()) {
             continue;
           }
-          const std::string record(core_.ports.encode(keys[i], held[i].state));
+          const Value record = core_.encode_to_keep(keys[i], held[i].state);
           Replicate hint;
           hint.epoch = step;
           hint.rounds = core_.rounds(keys[i].partition);
           hint.key = keys[i];
           hint.key.hint_for = target;
-          hint.record = record;
+          hint.record = record.bytes();
           hint.durability = durability;
           parts_.replica.on_replicate(core_.self, hint, later);
         }

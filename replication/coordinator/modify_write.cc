@@ -152,7 +152,7 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
     if (mutation.effect == Mutation::Effect::kNothing) {
       if (before[i].large == nullptr && may_vanish(batch, i, states[i])) {
         writes.push_back({.key = keys[i],
-                          .record = std::string(core_.ports.encode(keys[i], states[i])),
+                          .record = core_.encode_to_keep(keys[i], states[i]),
                           .before = before[i].mark,
                           .after = live_mark(states[i]),
                           .change = {}});
@@ -186,10 +186,10 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
                         2 * one.change.context.dots().size() < states[i].siblings.size())) {
       one.large = before[i].large;
       one.follows = one.large->head().context.stamp_of(batch.dot.actor) + 1;
-      one.record = core_.ports.encode(keys[i], one.change);
+      one.record = core_.encode_to_keep(keys[i], one.change);
     } else {
       one.after = live_mark(states[i]);
-      one.record = core_.ports.encode(keys[i], states[i]);
+      one.record = core_.encode_to_keep(keys[i], states[i]);
     }
     bytes += one.record.size() + (writes.size() > 1 ? one.key.key.size() : 0);
   }
@@ -206,7 +206,7 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
     const Durability durability = sent.message.durability;
     return one.large != nullptr ? core_.commit_change(one.key, *one.large, one.change, batch.dot,
                                                       durability, batch.id, now)
-                                : core_.commit(one.key, one.before, one.after, one.record,
+                                : core_.commit(one.key, one.before, one.after, one.record.bytes(),
                                                durability, batch.id, now);
   };
   if (store(batch, writes.size(), std::cref(store_one), now)) {
@@ -292,7 +292,7 @@ ModifyBatches::Outgoing ModifyBatches::outgoing(const Batch& batch,
         }
       }
     }
-    entries.push_back({one.key, one.record});
+    entries.push_back({one.key, one.record.bytes()});
     follows.push_back(one.follows);
   }
   if (std::all_of(follows.begin(), follows.end(), [](Stamp stamp) { return stamp == 0; })) {
@@ -335,7 +335,7 @@ void ModifyBatches::send_again(Batch& batch, Now now) {
           // A copy refuses an empty state, and with it all others.
           if (!held[i].state.never_written() || (writes.empty() && i + 1 == keys.size())) {
             writes.emplace_back().key = keys[i];
-            writes.back().record = core_.ports.encode(keys[i], held[i].state);
+            writes.back().record = core_.encode_to_keep(keys[i], held[i].state);
           }
         }
         const Outgoing sent = outgoing(*loaded, writes);

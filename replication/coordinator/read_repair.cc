@@ -7,7 +7,7 @@ void ReadRepairs::send(const ReadRepair& plan, Now now) {
   message.epoch = plan.epoch;
   message.rounds = plan.rounds;
   message.key = plan.key.ref();
-  message.record = plan.record;
+  message.record = plan.record.bytes();
   message.is_repair = true;
   message.durability = core_.config.durability;
   for (const NodeId node : plan.nodes) {

@@ -19,9 +19,9 @@ namespace kindred {
 struct ReadRepair {
   KeyHolder key;
   Epoch epoch = 0;
-  Rounds rounds;       // what the state is clean for
-  std::string record;  // of the merged state
-  Digest digest = 0;   // of it
+  Rounds rounds;      // what the state is clean for
+  Value record;       // of the merged state; owned
+  Digest digest = 0;  // of it
   boost::container::small_vector<NodeId, 3> nodes;
 };
 

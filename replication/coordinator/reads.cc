@@ -572,7 +572,7 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   if (op.home == 0 && read.local_digest != plan.digest) {
     plan.nodes.push_back(core_.self);
   }
-  plan.record = core_.ports.encode(op.key.ref(), read.merged);
+  plan.record = core_.encode_to_keep(op.key.ref(), read.merged);
   return plan;
 }
 

@@ -260,6 +260,10 @@ class ShardCore {
   std::span<const NodeId> fallbacks(uint16_t partition);
   uint8_t fallbacks_up(uint16_t partition);
 
+  /// ShardPorts::encode(), owned.
+  [[nodiscard]] Value encode_to_keep(const KeyRef& key, const State& state) {
+    return large.share(ports.encode(key, state));
+  }
   /// ShardPorts::try_load with what a flush made dead taken away.
   [[nodiscard]] LoadStatus load(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.

@@ -22,6 +22,8 @@ class LargeRecordPorts {
   /// `bytes`, owned, for a later step: without a copy where they lie in a large record that was
   /// encoded or came in this step.
   [[nodiscard]] virtual Value share(std::string_view bytes) { return Value::copied(bytes); }
+  /// What share() gave in an earlier step is used again in this one.
+  virtual void take_up(const Value& /*kept*/) {}
   /// When parts of a large message of this id last moved, sent or on their way here, by
   /// Now::mono_us; 0: none lately. A deadline is for a lack of progress, not for size.
   [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }

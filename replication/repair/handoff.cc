@@ -256,7 +256,7 @@ void Handoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   item.way = way;
   item.acks_missing = static_cast<uint8_t>(needed);
   ++target.items_left;
-  const Value kept = core_.large.share(core_.ports.encode(entry.key, state));
+  const Value kept = core_.encode_to_keep(entry.key, state);
   const std::string_view record = kept.bytes();
   budget_bytes_ -= std::max(kBytesAHint, static_cast<double>(record.size()));
   core_.budget.spend(BackgroundWork::kHints,

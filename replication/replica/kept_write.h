@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/ports/large_ports.h"
 #include "replication/ports/messages.h"
 
 namespace kindred {
@@ -15,15 +16,15 @@ class KeptWrite {
   KeptWrite(const KeptWrite&) = delete;
   KeptWrite& operator=(const KeptWrite&) = delete;
 
-  void keep(NodeId sender, const LookedWrite& message) {
+  void keep(NodeId sender, const LookedWrite& message, LargeRecordPorts& large) {
     let_go();
     from = sender;
     message_ = message;
-    bytes_.reserve(2 * message.entries.size());  // they must not move
+    keys_.reserve(message.entries.size());  // they must not move
     for (const RangeEntry& entry : message.entries) {
       RangeEntry& kept = entries_.emplace_back(entry);
-      kept.key.key = bytes_.emplace_back(entry.key.key);
-      kept.record = bytes_.emplace_back(entry.record);
+      kept.key.key = keys_.emplace_back(entry.key.key);
+      kept.record = records_.emplace_back(large.share(entry.record)).bytes();
     }
     follows_.assign(message.follows.begin(), message.follows.end());
     message_.entries = entries_;
@@ -31,19 +32,26 @@ class KeptWrite {
     bases_.assign(message.bases.begin(), message.bases.end());
     message_.bases = bases_;
   }
+  /// Before it is used in a later step.
+  void take_up(LargeRecordPorts& large) const {
+    for (const Value& record : records_) {
+      large.take_up(record);
+    }
+  }
   /// Keys may be of other partitions by now.
   void place(size_t entry, const KeyRef& key) { entries_[entry].key = key; }
   const LookedWrite& message() const { return message_; }
   size_t size_bytes() const {
     size_t size = 0;
-    for (const std::string& one : bytes_) {
-      size += sizeof(RangeEntry) + one.size();
+    for (const RangeEntry& entry : entries_) {
+      size += 2 * sizeof(RangeEntry) + entry.key.key.size() + entry.record.size();
     }
     return size;
   }
   void let_go() {
     entries_.clear();
-    bytes_.clear();
+    keys_.clear();
+    records_.clear();
     follows_.clear();
   }
 
@@ -51,7 +59,8 @@ class KeptWrite {
 
  private:
   LookedWrite message_;
-  std::vector<std::string> bytes_;  // of keys and records, in turn
+  std::vector<std::string> keys_;
+  std::vector<Value> records_;
   std::vector<RangeEntry> entries_;
   std::vector<Stamp> follows_;
   std::vector<Basis> bases_;
@@ -62,7 +71,8 @@ class KeptProposal {
  public:
   KeptProposal(NodeId sender, const Proposal& message)
       : voters_(message.voters.begin(), message.voters.end()), message_(message) {
-    write_.keep(sender, message);
+    LargeRecordPorts copying;  // it is kept for long, and is to hold no more than it counts
+    write_.keep(sender, message, copying);
     static_cast<LookedWrite&>(message_) = write_.message();
     message_.voters = voters_;
   }

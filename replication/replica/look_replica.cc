@@ -157,7 +157,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     return fail(from, message.id);
   }
   Writing& writing = writes_.make();
-  writing.kept.keep(from, message);
+  writing.kept.keep(from, message, core_.large);
   loads_.wait(keys, [this, id = writing.id](LoadStatus later_status, KeyLoads::Keys of,
                                             std::span<HeldKey> held_then, Now later) {
     Writing* waited = writes_.find(id);
@@ -168,6 +168,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     if (later_status != LoadStatus::kLoaded) {
       fail(kept.from, kept.message().id);
     } else if (may_store(kept.from, kept.message())) {
+      kept.take_up(core_.large);
       store(kept.from, kept.message(), of, held_then, later);
     }
     writes_.free(*waited);

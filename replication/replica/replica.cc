@@ -407,6 +407,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
       fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
     }
   } else if (status == LoadStatus::kLoaded && agreed == Agreement::kSame) {
+    core_.large.take_up(task->record);
     if (refuse_unclean(task->from, task->replicate)) {
       // Rounds went on while it waited.
     } else if (is_hint) {

@@ -108,8 +108,9 @@ bool find_string(Call& call, Outcome& outcome, Value* value) {
   if (sibling == nullptr || sibling->type != kTypeString) {
     return false;
   }
-  *value = sibling->value;
-  value->own();
+  const bool is_kept = sibling->value.fills_its_block() ||
+                       (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
+  *value = is_kept ? sibling->value : Value::copied(sibling->value.bytes());
   return true;
 }
 

@@ -297,7 +297,7 @@ constexpr Directive kDirectives[] = {
     {"keyspace", "PATTERN OPTIONS", "", kStart, kRepeatable,
      "What holds for the keys of a pattern, as KEYSPACE SET takes it. Counts where this node founds a cluster; "
      "afterwards KEYSPACE SET changes it.", add_keyspace, print_keyspaces},
-    {"workers", "NUMBER", "0", kStart, kOnce, "Event loops, each with its share of the partitions; 0: 3 for 4 cores.",
+    {"workers", "NUMBER", "0", kStart, kOnce, "Event loops, each with its share of the partitions; 0: by the cores.",
      set_number<&Config::workers, 0, 64>, print_number<&Config::workers>},
     {"maxclients", "NUMBER", "10000", kRuntime, kOnce, "Client connections at a time.",
      set_number<&Config::maxclients, 1, 1'000'000>, print_number<&Config::maxclients>},

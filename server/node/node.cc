@@ -33,10 +33,14 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-/// Writing and syncing take about a quarter of a busy node's time, on threads of their own.
-uint8_t workers_wanted(const Config& config) {
+/// Writing and syncing take about a quarter of a busy node's time, on threads of their own. An
+/// engine that never blocks has none; one that is opened for each worker needs their number to
+/// stay.
+uint8_t workers_wanted(const Config& config, const plugins::EngineFactory* engine) {
   const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
-  const uint32_t usual = std::max(1U, cores * 3 / 4);
+  const bool takes_all =
+      engine != nullptr && (engine->capabilities.nonblocking || engine->capabilities.thread_bound);
+  const uint32_t usual = takes_all ? cores : std::max(1U, cores * 3 / 4);
   return static_cast<uint8_t>(std::min(config.workers == 0 ? usual : config.workers, 64U));
 }
 
@@ -48,7 +52,7 @@ Node::Node(Setup setup)
       resolvers_(*setup.resolvers),
       log_(*setup.log),
       config_(std::make_shared<const Config>(std::move(setup.config))),
-      worker_count_(workers_wanted(*config_)),
+      worker_count_(workers_wanted(*config_, registry_.find(config_->storage_engine))),
       view_(std::make_shared<const ClusterView>()),
       inherited_(setup.inherited) {}
 

@@ -8,6 +8,7 @@
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 #include "server/node/random_number.h"
+#include "server/storage/large_writes.h"
 
 namespace kindred {
 
@@ -189,6 +190,12 @@ Value ShardDriver::share(std::string_view bytes) {
   return large_records_.share(bytes);
 }
 
+void ShardDriver::take_up(const Value& kept) {
+  if (kept.size() >= kLargeValueBytes) {
+    large_records_.add(kept);
+  }
+}
+
 bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
   return record.size() < kLargeValueBytes ? decode_record(key, record, state)
                                           : large_records_.decode(key, record, state);
@@ -213,10 +220,11 @@ StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durab
 
 StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Durability durability,
                                      StoreToken token) {
-  if (!has_large_value(state) || !large_records_.find(key, state).empty()) {
+  const size_t bytes = state_bytes_max(state);
+  if (bytes <= kLargeRecordBytes || !has_large_value(state) ||
+      !large_records_.find(key, state).empty()) {
     return store(key, encode(key, state), durability, token);
   }
-  const size_t bytes = state_bytes_max(state);
   return note_large_store(store_.store_unencoded(key, state, durability, token), token, bytes);
 }
 

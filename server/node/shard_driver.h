@@ -91,6 +91,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   std::string_view encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool decode(const KeyRef& key, std::string_view record, State* state) override;
   [[nodiscard]] Value share(std::string_view bytes) override;
+  void take_up(const Value& kept) override;
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,

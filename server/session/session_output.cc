@@ -25,7 +25,7 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
 
 /// A large one is not copied if its reply goes straight to a client.
 void Session::write_value(uint32_t sequence, const Value& value) {
-  if (value.size() < kLargeValueBytes || !value.is_owned() || sequence != slots_.head() ||
+  if (value.size() < kLargeValueBytes || !value.fills_its_block() || sequence != slots_.head() ||
       is_of_script() || slots_.at(sequence).suppressed || killed_ || closed_) [[likely]] {
     return writer_.bulk(value.bytes());
   }

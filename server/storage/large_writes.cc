@@ -9,9 +9,6 @@ namespace kindred {
 
 namespace {
 
-/// What others' writes would notice in the same batch.
-constexpr size_t kLargeRecordBytes = size_t{1} << 20;
-
 bool is_large(const GroupedWrite& write) {
   return (write.record.size() > kLargeRecordBytes || write.unencoded != nullptr) && !write.is_void;
 }

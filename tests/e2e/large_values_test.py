@@ -90,5 +90,63 @@ class LargeValuesTest(unittest.TestCase):
             self.assertTrue(local[1] == [value_of(key)])
 
 
+class EveryWayTest(unittest.TestCase):
+    """Large values are shared, not copied, on each of these ways: none may change another's bytes."""
+
+    BYTES = 1_200_000  # enough for a file of its own
+
+    def start(self, size):
+        self.cluster = self.enterContext(Cluster(size, {
+            "ring-partitions": 8, "request-timeout-ms": 10000, "anti-entropy-interval-ms": 300,
+            "tombstone-grace-ms": 200}))
+        self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
+
+    def value(self, number):
+        return value_of(number)[:self.BYTES + number]
+
+    def test_through_nodes_that_hold_no_copy(self):
+        self.start(5)
+        for number, client in enumerate(self.clients):
+            key, other = f"key:{'k' * 400 * number}", self.clients[number - 1]
+            first, second = self.value(number), self.value(number + 10)
+            self.assertTrue(client.set(key, first, nx=True))
+            self.assertTrue(other.expire(key, 600))
+            self.assertTrue([one.get(key) for one in self.clients] == [first] * 5)
+            self.assertTrue(other.getset(key, second) == first)
+            self.assertEqual(client.append(key, first), len(first + second))
+            self.assertTrue(other.get(key) == second + first)
+            keys = [f"{number}:{part}" for part in range(4)]
+            values = [first, b"small", second, first]
+            pipeline = client.pipeline(transaction=False).mset(dict(zip(keys, values))).mget(keys)
+            for one in keys:
+                pipeline.get(one)
+            self.assertTrue(pipeline.execute() == [True, values, *values])
+
+    def test_as_hints_once_tombstones_were_reaped(self):
+        """From then on a hint's record is not the copies' record."""
+        self.start(3)
+        for number in range(200):
+            self.clients[0].pipeline(transaction=False).set(number, 1).delete(number).execute()
+        wait_until(lambda: all(client.info("versions")["reaped_keys"] >= 200 for client in self.clients),
+                   TIMEOUT_S, "every partition has had a round")
+        for client in self.clients:
+            client.config_set("anti-entropy-interval-ms", 0)
+        away, *others = self.clients
+        self.cluster.nodes[0].kill()
+        wait_until(lambda: all(client.info("kindred")["members_up"] == 2 for client in others), TIMEOUT_S,
+                   "its death is noticed")
+        for number in range(4):
+            others[number % 2].set(f"large-{number}", self.value(number))
+        wait_until(lambda: sum(client.info("replication")["hints_pending"] for client in others) >= 4, TIMEOUT_S,
+                   "hints are kept")
+        self.cluster.start()
+        wait_until(lambda: all(client.info("replication")["hints_pending"] == 0 for client in others), TIMEOUT_S,
+                   "they are delivered")
+        for number in range(4):
+            self.assertTrue(away.execute_command("DGET", f"large-{number}", "LOCAL")[1] == [self.value(number)])
+        for client in self.clients:
+            self.assertEqual(client.info("everything")["quarantined_records"], 0)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -120,6 +120,7 @@ KeyRef RecordingPorts::keep(const KeyRef& key) {
 }
 
 Message RecordingPorts::keep(const Message& message) {
+  LargeRecordPorts copying;
   Message kept = message;
   if (auto* replicate = std::get_if<Replicate>(&kept)) {
     replicate->key = keep(replicate->key);
@@ -160,10 +161,10 @@ Message RecordingPorts::keep(const Message& message) {
     }
     look_reply->held = held;
   } else if (auto* write = std::get_if<LookedWrite>(&kept)) {
-    writes_.emplace_back().keep(0, *write);
+    writes_.emplace_back().keep(0, *write, copying);
     *write = writes_.back().message();
   } else if (auto* proposal = std::get_if<Proposal>(&kept)) {
-    writes_.emplace_back().keep(0, *proposal);
+    writes_.emplace_back().keep(0, *proposal, copying);
     static_cast<LookedWrite&>(*proposal) = writes_.back().message();
     proposal->voters = voters_.emplace_back(proposal->voters.begin(), proposal->voters.end());
   } else if (auto* tree_fetch = std::get_if<TreeFetch>(&kept)) {

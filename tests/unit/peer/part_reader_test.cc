@@ -90,8 +90,11 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
   FetchRangeReply page;
   page.id = 7;
   page.entries = entries;
+  LookedWrite looked;
+  looked.id = 7;
+  looked.entries = entries;
   for (const Message& message :
-       {Message(fetched), Message(request), Message(reply), Message(page)}) {
+       {Message(fetched), Message(request), Message(reply), Message(page), Message(looked)}) {
     ASSERT_EQ(load_of(message).bytes().data(), load.data()) << message.index();
     const LargeFrame frame = large_frame_of(message, Value::copied(load), kOrigin);
     FrameBuilder builder;
