@@ -152,7 +152,7 @@ class Wait final : public Task {
   void start(Call& call) override { ask(call); }
 
   void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    call.release_key(Access::kPlain, bucket_);
+    call.release_key(access_, bucket_);
     const uint64_t now_ms = call.now_ms();
     reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
                                       ? outcome.integer
@@ -184,6 +184,7 @@ class Wait final : public Task {
     }
     operation.quorum.timeout_ms = static_cast<uint32_t>(round_ms_);
     bucket_ = KeyConflicts::bucket_of(operation.key.hash);
+    access_ = call.hub().access_of(operation);
     call.ask(operation, 0);
   }
 
@@ -192,6 +193,7 @@ class Wait final : public Task {
   uint64_t asked_at_ms_ = 0;
   uint64_t round_ms_ = 0;
   int64_t reached_ = 0;
+  Access access_ = Access::kPlain;
   uint8_t bucket_ = 0;
 };
 

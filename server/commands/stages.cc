@@ -112,18 +112,20 @@ class ReadThen final : public Task {
       return;
     }
     bucket_ = KeyConflicts::bucket_of(operation.key.hash);
+    access_ = call.hub().access_of(operation);
     call.ask(operation, 0);
   }
   [[nodiscard]] bool record(Call& call) override {
     return call.record(call.operation(OpKind::kRead, key_index_));
   }
   void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    call.release_key(Access::kPlain, bucket_);
+    call.release_key(access_, bucket_);
     tell_(call, outcome);
   }
 
  private:
   size_t key_index_;
+  Access access_ = Access::kPlain;
   uint8_t bucket_ = 0;
   std::function<void(Call&, Outcome&)> tell_;
 };

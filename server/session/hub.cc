@@ -382,14 +382,18 @@ const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
 }
 
 Access SessionHub::access_of(const Operation& operation) const {
+  // Half, as a message has more than key and value.
+  const bool is_large = operation.key.key.size() + operation.value.size() >= kLargeValueBytes / 2;
   if (operation.kind == OpKind::kModify) {
-    return Access::kModify;
+    return is_large ? Access::kLargeModify : Access::kModify;
   }
   if (operation.kind == OpKind::kSet && has_keys_without_registers_) {
-    const Keyspace* keyspace = keyspace_of(operation.key);
-    return keyspace == nullptr || keyspace->has_registers ? Access::kPlain : Access::kAlone;
+    if (const Keyspace* keyspace = keyspace_of(operation.key);
+        keyspace != nullptr && !keyspace->has_registers) {
+      return Access::kAlone;
+    }
   }
-  return Access::kPlain;
+  return is_large ? Access::kLargePlain : Access::kPlain;
 }
 
 void SessionHub::sample_rates() {

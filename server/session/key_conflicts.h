@@ -10,6 +10,10 @@ enum class Access : uint8_t {
   kPlain,   // reads and plain writes: the shard takes them in the order they come
   kModify,  // read-modify-writes: run one after another at the key's first healthy primary
   kAlone,   // a SET that reads first (a keyspace without registers), at any coordinator
+  // These wait as the first two do, but all later ones wait for them: on its way to another node a
+  // large request is passed by small ones.
+  kLargePlain,
+  kLargeModify,
 };
 
 /// Which keys a connection has requests in flight on. A plain request and a modification of one key
@@ -20,8 +24,9 @@ class KeyConflicts {
   static uint8_t bucket_of(uint64_t hash) { return static_cast<uint8_t>(hash >> 24); }
 
   bool blocked(Access access, uint8_t bucket) const {
-    return (access != Access::kModify && modify_[bucket] != 0) ||
-           (access != Access::kPlain && plain_[bucket] != 0);
+    const bool is_plain = access == Access::kPlain || access == Access::kLargePlain;
+    const bool modifies = access == Access::kModify || access == Access::kLargeModify;
+    return (!modifies && modify_[bucket] != 0) || (!is_plain && plain_[bucket] != 0);
   }
   void add(Access access, uint8_t bucket) { count(access, bucket, 1); }
   void remove(Access access, uint8_t bucket) { count(access, bucket, -1); }
@@ -30,7 +35,7 @@ class KeyConflicts {
   // In flight at most: slots of a session and parts of one command, well under 65,536.
   using Counters = std::array<uint16_t, 256>;
 
-  /// One that goes alone counts as both kinds, so that it blocks all others.
+  /// One that goes alone, or is large, counts as both kinds, so that it blocks all others.
   void count(Access access, uint8_t bucket, int by) {
     plain_[bucket] = static_cast<uint16_t>(plain_[bucket] + (access != Access::kModify ? by : 0));
     modify_[bucket] = static_cast<uint16_t>(modify_[bucket] + (access != Access::kPlain ? by : 0));

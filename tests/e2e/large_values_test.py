@@ -97,7 +97,7 @@ class EveryWayTest(unittest.TestCase):
 
     def start(self, size):
         self.cluster = self.enterContext(Cluster(size, {
-            "ring-partitions": 8, "request-timeout-ms": 10000, "anti-entropy-interval-ms": 300,
+            "ring-partitions": 16, "request-timeout-ms": 10000, "anti-entropy-interval-ms": 300,
             "tombstone-grace-ms": 200}))
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
@@ -121,6 +121,26 @@ class EveryWayTest(unittest.TestCase):
             for one in keys:
                 pipeline.get(one)
             self.assertTrue(pipeline.execute() == [True, values, *values])
+
+    def test_nothing_of_a_pipeline_passes_one(self):
+        self.start(5)
+        large = self.value(0)
+        for number in range(20):
+            pipeline = self.clients[number % 5].pipeline(transaction=False)
+            pipeline.set(f"a{number}", large).strlen(f"a{number}")
+            pipeline.set(f"b{number}", large).set(f"b{number}", "last").get(f"b{number}")
+            pipeline.append(f"c{number}", large).append(f"c{number}", "last").getrange(f"c{number}", -4, -1)
+            self.assertTrue(pipeline.execute() == [True, len(large), True, True, b"last",
+                                                   len(large), len(large) + 4, b"last"], number)
+
+    def test_a_large_name_is_free_again_after_each_command(self):
+        self.start(3)
+        key, client = self.value(0)[:200_000], self.clients[0]
+        for command in (("SET", key, "v"), ("WAIT", 1, 0), ("DUMP", key), ("BITCOUNT", key, 0, -1),
+                        ("MEMORY", "USAGE", key), ("MGET", key, key), ("EVAL", "return 1", 1, key)):
+            client.execute_command(*command)
+            self.assertEqual(client.append(key, ""), 1)
+            self.assertEqual(client.get(key), b"v")
 
     def test_as_hints_once_tombstones_were_reaped(self):
         """From then on a hint's record is not the copies' record."""

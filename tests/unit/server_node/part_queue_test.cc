@@ -19,7 +19,7 @@ LargeFrame frame_of(MessageId id, size_t size) {
   const auto owner = std::make_shared<const std::string>(std::move(bytes));
   const std::string_view whole(*owner);
   const size_t begin = whole.size() / 3;
-  return {owner, whole.substr(0, begin), Value::copied(whole.substr(begin)), id};
+  return {owner, whole.substr(0, begin), Value::copied(whole.substr(begin)), {}, id};
 }
 
 std::string bytes_of(const LargeFrame& frame) {

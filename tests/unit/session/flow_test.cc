@@ -144,6 +144,27 @@ TEST_F(FlowTest, AModificationWaitsForPlainCommandsOnItsKeyOnly) {
   EXPECT_EQ(service().asked()[2].key, "n");
 }
 
+TEST_F(FlowTest, WhatFollowsALargeRequestOnItsKeyWaitsForIt) {
+  const std::string large(kLargeValueBytes, 'l');
+  const std::vector<std::string> larges[] = {
+      {"SET", "k", large}, {"MSET", "k", large}, {"APPEND", "k", large}};
+  for (const auto& words : larges) {
+    const std::string small = words.front() == "APPEND" ? "APPEND k s" : "SET k s";
+    const size_t first = asked();
+    receive(session_, line(small) + request(words));
+    ASSERT_EQ(asked(), first + 2) << "it need not wait itself";
+    service().answer(first);
+    resume();
+    receive(session_, line("GET other") + line(small));
+    ASSERT_EQ(asked(), first + 3) << words.front();
+    service().answer(first + 1);
+    resume();
+    ASSERT_EQ(asked(), first + 4);
+    service().answer(first + 2);
+    service().answer(first + 3);
+  }
+}
+
 TEST_F(FlowTest, CommandsOnManyKeysWaitForEachOfTheirKeys) {
   receive(session_, line("SET b 1") + line("DEL a b c"));
   EXPECT_EQ(asked(), 1U);

@@ -216,6 +216,7 @@ TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
               StoreStatus::kPending);
   }
   store_->stop();
+  store_ = std::make_unique<ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
   std::string stored_key;
   std::string record;
   encode_stored_key(key("k"), &stored_key);
