@@ -61,6 +61,13 @@ class _File:
         return lost
 
 
+def _rename(files, old, new):
+    """A file, or a directory with all that is in it."""
+    files[new] = files.pop(old, _File())
+    for path in [path for path in files if path.startswith(old + "/")]:
+        files[new + path[len(old):]] = files.pop(path)
+
+
 class ShimmedDisk:
     """What tests/disk_shim does to one node's files. Make it before the node starts."""
 
@@ -84,10 +91,11 @@ class ShimmedDisk:
         """As a loss of power would: takes from the files of a killed node what was never synced.
         Returns how many bytes that were."""
         files = {}
+        self._journal.touch()  # the node may have ended before its first write
         for line in self._journal.read_text().splitlines():
             what, *words = line.split(" ")
             if what == "renamed":
-                files[words[1]] = files.pop(words[0], _File())
+                _rename(files, *words)
                 continue
             file = files.setdefault(words[-1], _File())
             if what == "wrote":
@@ -98,6 +106,6 @@ class ShimmedDisk:
                 file.size = int(words[0])
                 del file.written[:file.syncing]
                 file.syncing = 0
-        lost = sum(file.lose_unsynced(path) for path, file in files.items() if os.path.exists(path))
+        lost = sum(file.lose_unsynced(path) for path, file in files.items() if os.path.isfile(path))
         self._journal.unlink()
         return lost
