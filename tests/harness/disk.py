@@ -107,5 +107,7 @@ class ShimmedDisk:
                 del file.written[:file.syncing]
                 file.syncing = 0
         lost = sum(file.lose_unsynced(path) for path, file in files.items() if os.path.isfile(path))
-        self._journal.unlink()
+        # What is left is on the device, also where the next run opens it for writing and never syncs it.
+        self._journal.write_text("".join(f"synced {path.stat().st_size} {path}\n"
+                                         for path in self._node.data.rglob("*") if path.is_file()))
         return lost
