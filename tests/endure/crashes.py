@@ -1,0 +1,254 @@
+"""Three nodes are killed and lose power under load, round after round; in some rounds a write log is damaged too.
+Nothing that was acknowledged may be lost. The seed decides what each round does, not what is under way just then."""
+
+import argparse
+import collections
+import pathlib
+import random
+import shutil
+import sys
+import time
+
+import redis
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from endure.ledger import WRITERS, Ledger, Load, ask, told  # noqa: E402
+from endure.log_damage import DAMAGES, damage, logs_of  # noqa: E402
+from harness.cluster import Cluster  # noqa: E402
+from harness.disk import ShimmedDisk  # noqa: E402
+from harness.process import ServerFailed  # noqa: E402
+from harness.wait import wait_for_time, wait_until  # noqa: E402
+
+HARMS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, **dict.fromkeys(DAMAGES, 1)}  # how often
+BUFFER_BYTES = (4096, 16384, 65536, 64 << 20)
+# Anti-entropy is off: it would mend a loss before anybody has looked.
+DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16, "anti-entropy-interval-ms": 0}
+WRITE_QUORUM = 2
+TIMEOUT_S = 60
+PROMISES = {
+    "runs": "nodes start, take writes, and end only when they are told to",
+    "copies": "after each start two copies hold what was acknowledged; one, where another's log was damaged",
+    "reads": "reads and increments show what was acknowledged, from the start on",
+    "repair": "repair makes all copies equal, with what was acknowledged",
+    "agree": "the engine alone, after an orderly stop, holds what engine and log showed together",
+    "sound": "no copy holds what nobody wrote, and no crash is taken for damage",
+    "told": "a node names the log that was damaged",
+}
+Finding = collections.namedtuple("Finding", "promise harm text")
+
+
+class Crashes:
+    """A cluster and its ledger, for as long as nothing is found. A context manager."""
+
+    def __init__(self, seed, durability, tally, buffer_bytes=BUFFER_BYTES):
+        self._seed, self._tally, self._buffer_bytes = seed, tally, buffer_bytes
+        self._chance = random.Random(seed)
+        self.cluster = Cluster(3, {**DIRECTIVES, "durability": durability})
+        self._nodes = self.cluster.nodes
+        self._disks = {node: ShimmedDisk(node) for node in self._nodes}
+        self._ledger = None
+        self._harm = self._damaged_log = self._how_damaged = None
+        self._findings = []
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.cluster.destroy()
+
+    def round(self, number, harms):
+        """Returns what was found."""
+        self._chance = random.Random(f"{self._seed}:{number}")
+        self._harm, = self._chance.choices(harms, [HARMS[harm] for harm in harms])
+        self._findings = []
+        try:
+            if self._ledger is None:
+                self._start(self._nodes)
+                self._ledger = Ledger()
+                self._ledger.fill(self._nodes[0], random.Random(self._seed))
+            self._play(f"{self._seed}:{number}")
+        except (ServerFailed, TimeoutError, redis.RedisError) as error:
+            self._find("runs", [f"{type(error).__name__}: {error}"])
+        self._tally[self._harm] += 1
+        return self._findings
+
+    def _play(self, name):
+        victims = self._chance.sample(self._nodes, 1 if self._harm.endswith("-one") else 3)
+        self._crash_under_load(victims, [random.Random(f"{name}:{writer}") for writer in range(WRITERS)])
+        damaged = self._damage(victims, random.Random(f"{name}:damage")) if self._harm in DAMAGES else None
+        if self._chance.random() < 0.2 and self._harm not in DAMAGES:
+            self._crash_while_starting(victims)
+        self._start(victims)
+        self._check_copies(damaged)
+        watched = damaged or victims[0]
+        self._check_reads(watched)
+        self._check_engine_alone(watched, self._check_repair())
+        for node in self._nodes:
+            for aside in node.data.glob("*.damaged-*"):
+                shutil.rmtree(aside)
+
+    def _find(self, promise, cases):
+        if cases:
+            more = f" (and {len(cases) - 1} more)" if len(cases) > 1 else ""
+            self._findings.append(Finding(promise, self._harm, cases[0] + more))
+
+    # ---- harm ----
+
+    def _launch(self, node):
+        """Each run has settings of its own. Without the read cache, what was handed over is read from the engine."""
+        setting, choose = "--storage-engine-setting", self._chance.choice
+        node.start([setting, "buffer-bytes", str(choose(self._buffer_bytes)),
+                    setting, "read-cache-bytes", str(choose((0, 128 << 20))), "--workers", str(choose((1, 1, 2)))])
+
+    def _start(self, nodes):
+        for node in nodes:
+            self._launch(node)
+        for node in nodes:
+            node.wait_ready(TIMEOUT_S)
+        self.cluster.settle()
+
+    def _crash(self, nodes):
+        self._find("runs", [f"{node.name} ended by itself: {node.log()[-1000:]}" for node in nodes if not node.alive()])
+        for node in filter(lambda node: node.alive(), nodes):
+            node.pause()  # so all end at one moment
+        for node in nodes:
+            node.kill()
+
+    def _cut_power(self, nodes):
+        """A kill leaves what was not synced: a later round's cut takes it, if it still isn't."""
+        if not self._harm.startswith("kill"):
+            self._tally["cuts that took bytes"] += sum(self._disks[node].lose_unsynced() > 0 for node in nodes)
+
+    def _crash_under_load(self, victims, chances):
+        """In half of the rounds one goes ahead. What is written then has no copy to spare."""
+        load = Load(self._ledger, self._nodes, chances)
+        try:
+            load.wait_for(self._chance.randint(20, 400))
+            ahead = victims[-1:] if self._chance.random() < 0.5 else []
+            if ahead:
+                self._crash(ahead)
+                load.wait_for(self._chance.randint(10, 100))
+            self._crash([node for node in victims if node not in ahead])
+        finally:
+            load.stop()
+        self._cut_power(victims)
+        self._find("reads", load.wrong_replies)
+        self._tally["writes"] += load.acknowledged
+        self._tally["crashes"] += len(victims)
+        self._tally["crashes in a hand-over"] += sum(len(logs_of(node)) > 1 for node in victims)
+
+    def _crash_while_starting(self, nodes):
+        for node in nodes:
+            self._launch(node)
+        wait_for_time(time.time() + self._chance.uniform(0.01, 0.08))
+        self._crash(nodes)
+        self._cut_power(nodes)
+        self._tally["crashes at a start"] += len(nodes)
+
+    def _damage(self, nodes, chance):
+        """Of the first that has a log; returns that node."""
+        for node in nodes:
+            if done := damage(node, self._harm, chance):
+                self._damaged_log, self._how_damaged = done
+                return node
+        self._harm = "power-all"
+        return None
+
+    # ---- checks ----
+
+    def _own_copies(self):
+        """For each place what the three hold."""
+        return list(zip(*(self._ledger.read(node, "LOCAL") for node in self._nodes)))
+
+    @staticmethod
+    def _case(place, *found):
+        return (f"{place.name} is {', '.join(map(told, found))}, "
+                f"and should be {' or '.join(sorted(map(told, place.may_hold)))}")
+
+    def _check_copies(self, damaged):
+        """Before any read has repaired them."""
+        copies = list(zip(self._ledger.places, self._own_copies()))
+        self._find("copies", [self._case(place, *held) for place, held in copies
+                              if sum(each in place.may_hold for each in held) < WRITE_QUORUM - bool(damaged)])
+        self._find("sound", [self._case(place, *held) for place, held in copies
+                             if any((value,) not in place.ever_sent
+                                    for each in held if isinstance(each, tuple) for value in each)])
+        self._find("sound", [f"{node.name}: {line}" for node in self._nodes if node is not damaged
+                             for line in node.log().splitlines() if "damaged" in line.lower()])
+        if damaged and self._damaged_log not in damaged.log():
+            self._find("told", [f"{damaged.name} says nothing of {self._damaged_log}, {self._how_damaged}"])
+
+    def _check_reads(self, node):
+        self._find("reads", [f"at {node.name} " + self._case(place, held)
+                             for place, held in zip(self._ledger.places, self._ledger.read(node))
+                             if held not in place.may_hold])
+
+    def _check_repair(self):
+        """Returns what all hold."""
+        def is_repaired():
+            replies = [ask(node, ("RING", "REPAIR"))[0] for node in self._nodes]
+            return all(isinstance(reply, list) and all(b"complete" in row for row in reply) for reply in replies)
+        wait_until(is_repaired, TIMEOUT_S, "RING REPAIR completes")
+        copies = self._own_copies()
+        self._find("repair", [self._case(place, *held) for place, held in zip(self._ledger.places, copies)
+                              if len(set(held)) > 1 or held[0] not in place.may_hold])
+        return copies
+
+    def _check_engine_alone(self, node, copies):
+        if (code := node.stop()) != 0 or logs_of(node):
+            self._find("agree", [f"{node.name} stopped with {code} and left {len(logs_of(node))} logs"])
+        self._start([node])
+        column = self._nodes.index(node)
+        self._find("agree", [f"at {node.name} {place.name} was {told(before[column])} and is {told(held)}"
+                             for place, before, held in zip(self._ledger.places, copies,
+                                                            self._ledger.read(node, "LOCAL"))
+                             if held != before[column]])
+
+
+def play(seed, rounds, tally, harms=tuple(HARMS), durability="group", buffer_bytes=BUFFER_BYTES, keep=None):
+    """Yields each round's findings. After one that found something a new cluster goes on.
+    `keep`: a directory for the files of such a round."""
+    number = 0
+    while number < rounds:
+        with Crashes(seed, durability, tally, buffer_bytes) as crashes:
+            findings = []
+            while number < rounds and not findings:
+                number += 1
+                findings = crashes.round(number, harms)
+                if findings and keep:
+                    crashes.cluster.kill()
+                    shutil.copytree(crashes.cluster.nodes[0].folder.parent, keep / f"{seed}-{number}",
+                                    dirs_exist_ok=True)
+                yield findings
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./kindred endure crashes", description=__doc__)
+    parser.add_argument("--rounds", type=int, default=1000)
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
+    parser.add_argument("--harm", choices=HARMS, action="append", help="only this kind; may be repeated")
+    parser.add_argument("--durability", choices=("group", "async", "none"), default="group",
+                        help="with another than group, cuts of power must show losses")
+    parser.add_argument("--keep", type=pathlib.Path, help="a directory for the files of rounds that fail")
+    options = parser.parse_args()
+    print(f"seed {options.seed}", flush=True)
+    tally, broken, began = collections.Counter(), collections.defaultdict(collections.Counter), time.monotonic()
+    for number, findings in enumerate(play(options.seed, options.rounds, tally, options.harm or tuple(HARMS),
+                                           options.durability, keep=options.keep), 1):
+        for finding in findings:
+            print(f"round {number}, {finding.harm}: FAILED {finding.promise}: {finding.text}", flush=True)
+        for promise, harm in {finding[:2] for finding in findings}:
+            broken[promise][harm] += 1
+        if number % 25 == 0:
+            print(f"{number:6} rounds in {time.monotonic() - began:4.0f} s, {tally['writes']:,} writes", flush=True)
+    print(f"seed {options.seed}: " + ", ".join(f"{count} {what}" for what, count in sorted(tally.items())))
+    for promise, text in PROMISES.items():
+        rounds = ", ".join(f"{count} {harm}" for harm, count in sorted(broken.get(promise, {}).items()))
+        print(f"FAILED  {text} (rounds: {rounds})" if rounds else f"ok      {text}")
+    print(f"{len(PROMISES) - len(broken)} passed, {len(broken)} failed")
+    return 1 if broken else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
