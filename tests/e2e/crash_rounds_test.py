@@ -1,0 +1,68 @@
+"""A few rounds of tests/endure/crashes.py: kills, cuts of power and damaged logs under load."""
+
+import collections
+import unittest
+
+from endure.crashes import play
+from endure.ledger import ask
+from harness.cluster import Cluster
+from harness.disk import ShimmedDisk
+
+SEED = 1
+LARGE_BUFFER = (64 << 20,)  # never handed over within a round, so there is a log to damage
+
+
+def findings(rounds, harm, **options):
+    tally = collections.Counter()
+    return [finding for found in play(SEED, rounds, tally, [harm], **options) for finding in found], tally
+
+
+class CrashRoundsTest(unittest.TestCase):
+    def check(self, rounds, harm, **options):
+        found, tally = findings(rounds, harm, **options)
+        self.assertEqual(found, [])
+        self.assertEqual(tally[harm], rounds)
+
+    def test_kills(self):
+        self.check(1, "kill-one")
+        self.check(1, "kill-all")
+
+    def test_cuts_of_power(self):
+        self.check(1, "power-one")
+        self.check(2, "power-all")
+
+    def test_the_rounds_do_find_what_async_loses(self):
+        found, _ = findings(1, "power-all", durability="async", buffer_bytes=LARGE_BUFFER)
+        self.assertIn("copies", [finding.promise for finding in found])
+
+    def test_a_bit_flipped_within_a_log(self):
+        self.check(1, "flip", buffer_bytes=LARGE_BUFFER)
+
+    def test_a_bit_flipped_in_the_head_of_a_log(self):
+        self.check(1, "flip-head", buffer_bytes=LARGE_BUFFER)
+
+    def test_a_bit_flipped_in_the_last_records_of_a_log(self):
+        self.check(1, "flip-end", buffer_bytes=LARGE_BUFFER)
+
+    def test_a_log_that_is_cut_short(self):
+        self.check(1, "cut", buffer_bytes=LARGE_BUFFER)
+
+    def test_a_write_that_lies_in_two_logs_outlives_a_cut_of_power(self):
+        """The elements of the hash fill the buffer, and its head goes into the next log."""
+        fields = 40_000
+        cluster = Cluster(1, {"workers": 1, "request-timeout-ms": 10000,
+                              "storage-engine-setting": ("buffer-bytes", 4 << 20)})
+        self.addCleanup(cluster.destroy)
+        node, = cluster.nodes
+        disk = ShimmedDisk(node)
+        cluster.start()
+        self.assertEqual(ask(node, ("HSET", "h", *(word for field in range(fields) for word in (field, "v" * 100)))),
+                         [fields])
+        node.kill()
+        disk.lose_unsynced()
+        cluster.start()
+        self.assertEqual(ask(node, ("HLEN", "h")), [fields])
+
+
+if __name__ == "__main__":
+    unittest.main()
