@@ -12,6 +12,7 @@ from harness.wait import wait_until
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY = "Ready to accept connections"
 READY_TIMEOUT_S = 30
+SEEDS_MAX = 64  # a server takes no more
 
 
 def server_program():
@@ -69,7 +70,7 @@ class Cluster:
         self._directives = directives or {}
         self._prefix = prefix
         ports = [(free_port(), free_port()) for _ in range(size)]
-        seeds = [peer for _, peer in ports] if size > 1 else []
+        seeds = [peer for _, peer in ports[:SEEDS_MAX]] if size > 1 else []
         self.nodes = [self._make_node(number, port, peer, seeds, {})
                       for number, (port, peer) in enumerate(ports, 1)]
 
