@@ -18,8 +18,8 @@ KEYS = 1_000_000
 PICTURE = servers.ROOT / "docs" / "img" / "buffer-figure5.svg"
 COLOURS = ("#33658a", "#c44536", "#f6ae2d")
 SUBJECTS = {
-    "through the buffer (rocksdb)": {"storage-engine": "rocksdb"},
-    "straight into a B+tree (lmdb)": {"storage-engine": "lmdb"},
+    "through the buffer": {},
+    "straight into RocksDB": {"storage-engine-setting": ("buffer-bytes", 0)},
 }
 COMMON = {"durability": "group", "workers": 1, "request-timeout-ms": 10000}
 

@@ -44,6 +44,7 @@ struct Generation {
   std::shared_ptr<WriteTable> table = std::make_shared<WriteTable>();
   std::shared_ptr<WriteLog> log;   // null: nothing was logged yet
   std::vector<std::string> paths;  // of all its logs
+  bool is_synced = false;          // for good, as it takes no more writes; under write_mutex_
 
   bool empty() const { return table->empty() && paths.empty(); }
 };
@@ -142,6 +143,11 @@ class BufferedEngine final : public Engine {
       const std::lock_guard writing(write_mutex_);
       if (Status status = make_room(); !status.ok()) {
         return status;
+      }
+      if (durability == Durability::kGroup) {
+        if (Status status = sync_closed(); !status.ok()) {
+          return status;
+        }
       }
       if (durability != Durability::kNone) {
         if (Status status = log_batch(batch); !status.ok()) {
@@ -260,6 +266,7 @@ class BufferedEngine final : public Engine {
   // The rest of these: with write_mutex_ held.
   Status log_batch(const WriteBatch& batch);
   Status make_room();
+  Status sync_closed();
   Status close_generation();
   Status wait_for_engine(std::unique_lock<std::shared_mutex>* lock);
 
@@ -329,6 +336,26 @@ Status BufferedEngine::make_room() {
   }
   lock.unlock();
   return is_full || is_broken ? close_generation() : Status();
+}
+
+// A synced write stands on all before it, which may lie in the log before, or in a run before's: a
+// large collection's head comes behind its elements.
+Status BufferedEngine::sync_closed() {
+  std::shared_ptr<Generation> closed;
+  {
+    const std::shared_lock lock(mutex_);
+    closed = closed_;
+  }
+  if (closed == nullptr || closed->is_synced) {
+    return Status();
+  }
+  const std::shared_ptr<WriteLog>& log = closed->log;
+  closed->is_synced = (log != nullptr ? log->sync(log->bytes()) : sync_logs(closed->paths)).ok();
+  if (closed->is_synced) {
+    return Status();
+  }
+  std::unique_lock lock(mutex_);
+  return wait_for_engine(&lock);
 }
 
 // Until nothing is being handed over, or the engine has refused once more.
@@ -538,8 +565,7 @@ EngineFactory with_buffer(EngineFactory factory) {
       (is_own ? own : others).settings.push_back(setting);
     }
     SettingsReader reader(own.settings);
-    const std::uint64_t bytes =
-        reader.number(kBufferSetting, kBufferBytes, kBufferBytesMin, kBufferBytesMax);
+    const std::uint64_t bytes = reader.number(kBufferSetting, kBufferBytes, 0, kBufferBytesMax);
     const std::uint64_t cache_bytes = reader.number(kCacheSetting, kCacheBytes, 0, kBufferBytesMax);
     if (Status status = reader.finish(); !status.ok()) {
       return {std::move(status), nullptr};
@@ -548,12 +574,19 @@ EngineFactory with_buffer(EngineFactory factory) {
     if (!opened.status.ok()) {
       return opened;
     }
-    auto engine = std::make_unique<BufferedEngine>(std::move(opened.engine),
-                                                   options.dir + "/write-log", bytes, cache_bytes);
+    auto engine =
+        std::make_unique<BufferedEngine>(std::move(opened.engine), options.dir + "/write-log",
+                                         std::max(bytes, kBufferBytesMin), cache_bytes);
     if (Status status = engine->recover(options.salvages); !status.ok()) {
       return {std::move(status), nullptr};
     }
-    return {Status(), std::move(engine)};
+    if (bytes != 0 || options.salvages) {
+      return {Status(), std::move(engine)};
+    }
+    // No buffer is wanted. The engine has first got what a run with one left in its logs.
+    Status status = engine->close();
+    engine.reset();
+    return status.ok() ? open(others) : OpenedEngine{std::move(status), nullptr};
   };
   return factory;
 }

@@ -34,6 +34,9 @@ constexpr std::string_view kSuffix = ".log";
 constexpr int kNameDigits = 12;
 constexpr std::uint64_t kReservedMin = 64 << 10;
 constexpr std::uint64_t kReservedMax = 512 << 10;  // the next sync writes it
+// So many zeros at least lie behind each record, and are synced with it.
+constexpr std::uint64_t kMarginBytes = 32 << 10;
+constexpr std::size_t kSectorBytes = 512;  // what a device writes whole or not at all
 constexpr std::size_t kRetainedBytes = std::size_t{1} << 20;
 
 Status error_of(const std::string& what) {
@@ -98,6 +101,65 @@ Record read_record(std::string_view from, std::uint64_t seed, WriteBatch* batch)
     return {};
   }
   return {kHeadBytes + bytes, get<std::uint64_t>(&from[12])};
+}
+
+bool is_zeros(std::string_view bytes) {
+  return bytes.find_first_not_of('\0') == std::string_view::npos;
+}
+
+// Whether a sector's part of these bytes of the file was never written, as it seems.
+bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
+  while (begin < end) {
+    const std::size_t next = std::min(end, (begin / kSectorBytes + 1) * kSectorBytes);
+    if (is_zeros(file.substr(begin, next - begin))) {
+      return true;
+    }
+    begin = next;
+  }
+  return false;
+}
+
+// Whether a record is sound if mark and length are taken from its operations, not from its head.
+bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
+  std::size_t end = kHeadBytes;
+  while (from.size() - end >= kOperationBytes && static_cast<std::uint8_t>(from[end]) <= 1 &&
+         get<std::uint32_t>(&from[end + 1]) != 0) {
+    end += kOperationBytes + std::size_t{get<std::uint32_t>(&from[end + 1])} +
+           get<std::uint32_t>(&from[end + 5]);
+    if (end > from.size()) {
+      return false;
+    }
+  }
+  std::string record(from.substr(0, end));
+  const std::uint64_t body_bytes = end - kHeadBytes;
+  std::memcpy(&record[4], &body_bytes, sizeof body_bytes);
+  return checksum_of(seed, record.data(), body_bytes) == get<std::uint64_t>(&record[20]);
+}
+
+// What is wrong with the place where a log's whole records end; empty where a crash explains it.
+// A crash leaves zeros in place of sectors that were not written, and the file no shorter than it
+// was at the last sync. `synced`: as the last whole record has it.
+std::string_view harm_at_end(std::string_view file, std::size_t at, std::uint64_t seed,
+                             std::uint64_t synced) {
+  const std::string_view rest = file.substr(at);
+  const bool has_head = rest.size() >= kHeadBytes;
+  if (has_head && !lacks_a_sector(file, at, at + kHeadBytes) &&
+      is_sound_but_for_its_head(rest, seed)) {
+    return "damaged";
+  }
+  if (!kMark.starts_with(rest.substr(0, kMark.size()))) {
+    return {};
+  }
+  if (has_head && get<std::uint64_t>(&rest[4]) <= rest.size() - kHeadBytes) {
+    return lacks_a_sector(file, at, at + kHeadBytes + get<std::uint64_t>(&rest[4])) ? ""
+                                                                                    : "damaged";
+  }
+  return synced != 0 && file.size() < synced + kMarginBytes ? "cut short" : "";
+}
+
+Status harmed(const std::string& path, std::string_view how, std::size_t at) {
+  return Status(StatusCode::kCorruption, "write log: '" + path + "' is " + std::string(how) +
+                                             " at byte " + std::to_string(at));
 }
 
 Status write_at(int file, std::string_view bytes, std::uint64_t at) {
@@ -176,6 +238,24 @@ Status remove_logs(const std::vector<std::string>& paths) {
   return paths.empty() ? Status() : sync_directory(paths.front());
 }
 
+Status sync_logs(const std::vector<std::string>& paths) {
+  for (const std::string& path : paths) {
+    const int file = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
+    if (file < 0 && errno == ENOENT) {
+      continue;
+    }
+    Status status =
+        file >= 0 && ::fdatasync(file) == 0 ? Status() : error_of("can't sync '" + path + "'");
+    if (file >= 0) {
+      ::close(file);
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  return Status();
+}
+
 Status make_directory(const std::string& dir) {
   if (::mkdir(dir.c_str(), 0750) == 0) {
     return sync_directory(dir);
@@ -238,7 +318,7 @@ Status WriteLog::append(const WriteBatch& batch) {
   std::memcpy(&record_[20], &checksum, sizeof checksum);
 
   const std::uint64_t at = bytes();
-  Status status = reserve(at + record_.size());
+  Status status = reserve(at + record_.size() + kMarginBytes);
   if (status.ok()) {
     status = write_at(file_, record_, at);
   }
@@ -303,13 +383,17 @@ Status read_log(const std::string& path, bool bears_damage,
     return status;
   }
   const std::string_view bytes = file.bytes();
-  if (bytes.size() < kFileHeadBytes || !bytes.starts_with(kFileMark)) {
-    return Status();  // a crash came before the first write
+  if (bytes.size() < kFileHeadBytes || is_zeros(bytes.substr(0, kFileHeadBytes))) {
+    return Status();  // a crash came before the first sync
+  }
+  if (!bytes.starts_with(kFileMark) && !bears_damage) {
+    return harmed(path, "damaged", 0);
   }
   const auto seed = get<std::uint64_t>(&bytes[kFileMark.size()]);
   WriteBatch batch;
   std::size_t at = kFileHeadBytes;
   std::size_t damaged_at = bytes.size();
+  std::uint64_t synced = 0;
   while (at < bytes.size()) {
     const Record record = read_record(bytes.substr(at), seed, &batch);
     if (record.bytes == 0) {
@@ -319,16 +403,17 @@ Status read_log(const std::string& path, bool bears_damage,
     }
     const bool is_behind_damage = damaged_at < at;
     if (is_behind_damage && !bears_damage && record.synced > damaged_at) {
-      return Status(StatusCode::kCorruption,
-                    "write log: '" + path + "' is damaged at byte " + std::to_string(damaged_at));
+      return harmed(path, "damaged", damaged_at);
     }
     // Else a loss of power took what was not synced yet, and left some of what came behind it.
     if (!is_behind_damage || bears_damage) {
       replay(batch);
+      synced = record.synced;
     }
     at += record.bytes;
   }
-  return Status();
+  const std::string_view harm = bears_damage ? "" : harm_at_end(bytes, damaged_at, seed, synced);
+  return harm.empty() ? Status() : harmed(path, harm, damaged_at);
 }
 
 std::string log_path(const std::string& dir, std::uint64_t number) {

@@ -54,13 +54,15 @@ class WriteLog {
 };
 
 // Calls `replay` with each batch, in order, up to where a crash or a loss of power left nothing
-// whole. Damage in what had been synced is kCorruption; if it is to be borne, whatever is whole is
+// whole. Damage that these can't explain is kCorruption; if it is to be borne, whatever is whole is
 // replayed.
 Status read_log(const std::string& path, bool bears_damage,
                 const std::function<void(const WriteBatch& batch)>& replay);
 
 // Durably. Those that are not there are no error.
 Status remove_logs(const std::vector<std::string>& paths);
+// Puts what a run before wrote on the device. Those that are not there are no error.
+Status sync_logs(const std::vector<std::string>& paths);
 // Durably. One that is there is no error.
 Status make_directory(const std::string& dir);
 // The files that lie in `dir`, the oldest first; none where there is no such directory.

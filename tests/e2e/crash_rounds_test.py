@@ -5,6 +5,7 @@ import unittest
 
 from endure.crashes import play
 from endure.ledger import ask
+from endure.log_damage import logs_of
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk
 
@@ -62,6 +63,17 @@ class CrashRoundsTest(unittest.TestCase):
         disk.lose_unsynced()
         cluster.start()
         self.assertEqual(ask(node, ("HLEN", "h")), [fields])
+
+    def test_without_the_buffer_a_node_has_what_was_in_its_log(self):
+        with Cluster(1, {"request-timeout-ms": 10000}) as cluster:
+            node, = cluster.nodes
+            for number, settings in enumerate((["--storage-engine-setting", "buffer-bytes", "0"], [])):
+                ask(node, ("SET", number, "v"))
+                node.kill()
+                self.assertEqual(len(logs_of(node)), 1 if settings else 0)
+                node.start(settings)
+                node.wait_ready()
+            self.assertEqual(ask(node, ("EXISTS", 0, 1)), [2])
 
 
 if __name__ == "__main__":

@@ -1,27 +1,53 @@
-"""What a bad device does to the write log of a node that is down (plugins/buffer/write_log.cc has the format)."""
+"""What a bad device does to the write log of a node that is down (plugins/buffer/write_log.cc has the format).
+Left out is what no reader can tell from a crash: docs/design/engines.md."""
 
+import collections
 import struct
 
 FILE_HEAD_BYTES = 12
 RECORD_HEAD = struct.Struct("<4sQQQ")  # mark, bytes of the body, bytes that were synced by then, checksum
 MARK = b"KWLr"
+SECTOR_BYTES = 512
+MARGIN_BYTES = 32 << 10
 DAMAGES = ("flip", "flip-head", "flip-end", "cut")
+
+Record = collections.namedtuple("Record", "begin end synced")
 
 
 def logs_of(node):
     return sorted((node.data / "data-rocksdb" / "write-log").glob("*.log"))
 
 
-def extent(content):
-    """Up to where a later record says that the log was synced, and where its records end."""
-    vouched = end = FILE_HEAD_BYTES
-    while end + RECORD_HEAD.size <= len(content):
-        mark, body_bytes, synced, _ = RECORD_HEAD.unpack_from(content, end)
-        if mark != MARK:
-            break
-        vouched = max(vouched, synced)
-        end += RECORD_HEAD.size + body_bytes
-    return vouched, end
+def records_in(content):
+    records, at = [], FILE_HEAD_BYTES
+    while content[at:at + len(MARK)] == MARK and at + RECORD_HEAD.size <= len(content):
+        _, body_bytes, synced, _ = RECORD_HEAD.unpack_from(content, at)
+        records.append(Record(at, at + RECORD_HEAD.size + body_bytes, synced))
+        at = records[-1].end
+    return records
+
+
+def shows_a_flip(content, record):
+    """Whether no sector's part of it is zeros, or becomes so by one bit."""
+    cuts = [record.begin, *range(record.begin - record.begin % SECTOR_BYTES + SECTOR_BYTES, record.end, SECTOR_BYTES),
+            record.end]
+    return all(int.from_bytes(content[begin:end]).bit_count() > 1 for begin, end in zip(cuts, cuts[1:]))
+
+
+def stretches(content, kind):
+    """Where that may be done, as (begin, end)."""
+    records = records_in(content)
+    vouched = max((record.synced for record in records), default=0)
+    if vouched <= FILE_HEAD_BYTES:
+        return []
+    if kind == "flip":
+        return [(FILE_HEAD_BYTES, vouched)]
+    if kind == "flip-head":
+        return [(0, FILE_HEAD_BYTES)] if shows_a_flip(content, records[0]) else []
+    if kind == "flip-end":
+        return [record[:2] for record in records if record.begin >= vouched and shows_a_flip(content, record)]
+    return [(cut.begin, min(cut.end, before.synced + MARGIN_BYTES)) for before, cut in zip(records, records[1:])
+            if before.synced != 0 and cut.begin < before.synced + MARGIN_BYTES]
 
 
 def damage(node, kind, chance):
@@ -29,15 +55,13 @@ def damage(node, kind, chance):
     After a cut of power all records that are there had been synced."""
     for path in reversed(logs_of(node)):
         content = bytearray(path.read_bytes())
-        vouched, end = extent(content)
-        if vouched == FILE_HEAD_BYTES:
+        if not (places := stretches(content, kind)):
             continue
-        place = chance.randrange(*{"flip": (FILE_HEAD_BYTES, vouched), "flip-head": (0, FILE_HEAD_BYTES),
-                                   "flip-end": (vouched, end), "cut": (FILE_HEAD_BYTES, end)}[kind])
+        place = chance.randrange(*chance.choice(places))
         if kind == "cut":
             del content[place:]
         else:
             content[place] ^= 1 << chance.randrange(8)
         path.write_bytes(content)
-        return path.name, f"{kind} at byte {place} of {end}"
+        return path.name, f"{kind} at byte {place}"
     return None

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -20,16 +21,23 @@ class WriteLogTest : public testing::Test {
     ASSERT_NE(::mkdtemp(name.data()), nullptr);
     dir_ = name;
     path_ = log_path(dir_, 7);
+    ends_ = write_anew({"a", "b", "c"}, /*syncs=*/true);
+  }
+  /// A batch for each key. Returns where they end.
+  std::vector<uint64_t> write_anew(const std::vector<std::string>& written, bool syncs) {
+    std::filesystem::remove(path_);
     std::unique_ptr<WriteLog> log;
-    ASSERT_TRUE(WriteLog::create(path_, &log).ok());
-    for (const char* key : {"a", "b", "c"}) {
+    EXPECT_TRUE(WriteLog::create(path_, &log).ok());
+    std::vector<uint64_t> ends;
+    for (const std::string& key : written) {
       WriteBatch batch;
       batch.put(key, "value");
-      batch.remove(std::string("not ") + key);
-      ASSERT_TRUE(log->append(batch).ok());
-      ASSERT_TRUE(log->sync(log->bytes()).ok());
-      ends_.push_back(log->bytes());
+      batch.remove("another");
+      EXPECT_TRUE(log->append(batch).ok());
+      EXPECT_TRUE(!syncs || log->sync(log->bytes()).ok());
+      ends.push_back(log->bytes());
     }
+    return ends;
   }
   void TearDown() override { std::filesystem::remove_all(dir_); }
 
@@ -51,6 +59,11 @@ class WriteLogTest : public testing::Test {
     file.seekp(static_cast<std::streamoff>(at));
     file.put(byte);
   }
+  void zero(uint64_t at, uint64_t size) {
+    std::fstream file(path_, std::ios::in | std::ios::out | std::ios::binary);
+    file.seekp(static_cast<std::streamoff>(at));
+    file << std::string(size, '\0');
+  }
 
   std::string dir_;
   std::string path_;
@@ -67,13 +80,50 @@ TEST_F(WriteLogTest, GivesBackWhatWasAppended) {
   EXPECT_EQ(log_number(path_), 7U);
 }
 
-TEST_F(WriteLogTest, EndsWhereACrashCutItShort) {
-  for (uint64_t bytes = ends_[2] - 1; bytes > ends_[1]; --bytes) {
+TEST_F(WriteLogTest, EndsWhereACrashLeftOutASector) {
+  const std::string key(2000, 'b');
+  for (uint64_t sector = 0; sector < 5; ++sector) {
+    const std::vector<uint64_t> ends = write_anew({"a", key}, /*syncs=*/true);
+    const uint64_t begin = std::max(ends[0], 512 * sector);
+    zero(begin, 512 * (sector + 1) - begin);
+    Status status;
+    ASSERT_EQ(keys(false, &status), "a");
+    ASSERT_TRUE(status.ok()) << status.text();
+  }
+}
+
+TEST_F(WriteLogTest, EndsWhereACrashCutShortWhatWasNotSynced) {
+  const std::vector<uint64_t> ends = write_anew({"a", "b", "c"}, /*syncs=*/false);
+  for (uint64_t bytes = ends[2] - 1; bytes >= ends[1]; --bytes) {
     std::filesystem::resize_file(path_, bytes);
     Status status;
     ASSERT_EQ(keys(false, &status), "ab");
     ASSERT_TRUE(status.ok()) << status.text();
   }
+}
+
+TEST_F(WriteLogTest, TellsThatItIsShorterThanItWasSynced) {
+  for (uint64_t bytes = ends_[2] - 1; bytes >= ends_[1]; --bytes) {
+    std::filesystem::resize_file(path_, bytes);
+    Status status;
+    keys(false, &status);
+    ASSERT_EQ(status.code, StatusCode::kCorruption) << bytes;
+    ASSERT_EQ(keys(true, &status), "ab");
+    ASSERT_TRUE(status.ok()) << status.text();
+  }
+}
+
+TEST_F(WriteLogTest, TellsOfAFlippedBitInItsHeadOrItsLastBatch) {
+  for (uint64_t at = 0; at < ends_[2]; ++at) {
+    damage(at);
+    Status status;
+    keys(false, &status);
+    ASSERT_EQ(status.code, StatusCode::kCorruption) << at;
+    damage(at);
+  }
+  damage(0);
+  Status status;
+  EXPECT_EQ(keys(true, &status), "abc") << "what can be read is kept";
 }
 
 TEST_F(WriteLogTest, TellsOfDamageBeforeWholeBatches) {
@@ -89,18 +139,8 @@ TEST_F(WriteLogTest, TellsOfDamageBeforeWholeBatches) {
 }
 
 TEST_F(WriteLogTest, TakesALossOfPowerForNoDamage) {
-  path_ = log_path(dir_, 8);
-  std::unique_ptr<WriteLog> log;
-  ASSERT_TRUE(WriteLog::create(path_, &log).ok());
-  std::vector<uint64_t> ends;
-  for (const char* key : {"a", "b", "c"}) {
-    WriteBatch batch;
-    batch.put(key, "value");
-    batch.remove("x");
-    ASSERT_TRUE(log->append(batch).ok());
-    ends.push_back(log->bytes());
-  }
-  damage(ends[0] + 5);  // "b" never reached the device, "c" did
+  const std::vector<uint64_t> ends = write_anew({"a", "b", "c"}, /*syncs=*/false);
+  zero(ends[0], ends[1] - ends[0]);  // "b" never reached the device, "c" did
   Status status;
   EXPECT_EQ(keys(false, &status), "a");
   EXPECT_TRUE(status.ok()) << status.text();
