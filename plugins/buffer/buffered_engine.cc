@@ -47,6 +47,7 @@ struct Generation {
   bool is_synced = false;          // for good, as it takes no more writes; under write_mutex_
 
   bool empty() const { return table->empty() && paths.empty(); }
+  Status sync() const { return log != nullptr ? log->sync(log->bytes()) : sync_logs(paths); }
 };
 
 class BufferedEngine final : public Engine {
@@ -349,8 +350,7 @@ Status BufferedEngine::sync_closed() {
   if (closed == nullptr || closed->is_synced) {
     return Status();
   }
-  const std::shared_ptr<WriteLog>& log = closed->log;
-  closed->is_synced = (log != nullptr ? log->sync(log->bytes()) : sync_logs(closed->paths)).ok();
+  closed->is_synced = closed->sync().ok();
   if (closed->is_synced) {
     return Status();
   }
@@ -470,6 +470,9 @@ void BufferedEngine::hand_over_loop() {
 // Nobody writes to its table any more. The logs go once the engine holds all of it safely.
 Status BufferedEngine::hand_over(const Generation& generation) {
   const bool is_logged = !generation.paths.empty();
+  // Else a start could replay the log's beginning over what the engine has of its end. A log that
+  // can't be synced is no reason to stop: the engine is where its writes get safe then.
+  static_cast<void>(generation.sync());
   WriteBatch batch;
   handed_keys_ = 0;
   WriteTable::Entry entry = generation.table->first({}, false);

@@ -14,7 +14,7 @@ namespace kindred {
 
 namespace {
 constexpr int kBacklog = 511;
-constexpr int kAcceptsPerTurn = 2 * kBacklog;  // all that wait: with many clients a turn is long
+constexpr int kAcceptsPerTurn = 64;
 }  // namespace
 
 struct TcpListener::Handle {

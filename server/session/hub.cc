@@ -119,7 +119,6 @@ Session* SessionHub::awaiting(const TokenParts& token) {
   --session.asked_;
   --asked_;
   ++answers_;
-  end_waits();
   if (!session.closed_ || session.must_finish()) {
     return &session;
   }
@@ -242,20 +241,17 @@ void SessionHub::wait_for_room(Session& session) {
   }
 }
 
-/// One session goes on for each answer; all do once there is much room, so that none is left over
-/// where those before it had nothing to ask.
-void SessionHub::end_waits() {
-  const bool all = asked_ <= settings_.operations_max / 2;
-  while (!waiting_.empty() && !is_full()) {
+/// In the order in which they came, each for as long as there is room.
+void SessionHub::admit_waiting() {
+  while (!waiting_.empty() && asked_ < settings_.operations_max) {
     Session* session = find_running(waiting_.front());
     waiting_.pop_front();
-    if (session == nullptr) {
-      continue;
-    }
-    session->waits_for_room_ = false;
-    note_stall_ended(*session);
-    if (!all) {
-      return;
+    if (session != nullptr) {
+      session->waits_for_room_ = false;
+      admitted_ = session;
+      session->process();
+      admitted_ = nullptr;
+      release_if_over(*session);
     }
   }
 }
@@ -318,6 +314,7 @@ void SessionHub::resume() {
     }
   }
   resuming_.clear();
+  admit_waiting();
   if (router_.is_regrouping()) {
     router_.go_on(service_->mono_ms());
   }

@@ -180,9 +180,11 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint64_t now_ms() const { return now_ms_; }
   void note_changed(Session& session);
   void note_stall_ended(Session& session);
-  /// As many operations are in flight as may be: commands on keys wait, by wait_for_room(), until
-  /// some are answered. Their time to be answered runs only from then on.
-  bool is_full() const { return asked_ >= settings_.operations_max; }
+  /// As many operations are in flight as may be, or others wait already: commands on keys wait, by
+  /// wait_for_room(), for their turn. Their time to be answered runs only from then on.
+  bool is_full_for(const Session& session) const {
+    return asked_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
+  }
   void wait_for_room(Session& session);
   void note_asked() { ++asked_; }
   /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
@@ -245,7 +247,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   }
   void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
   uint8_t write_quorum() override { return settings_.write_quorum; }
-  void end_waits();
+  void admit_waiting();
   void evict_own_clients();
   void tell_waiters(const std::function<void(Waiter&, Call&)>& tell);
   void release(SessionId id);
@@ -272,7 +274,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   size_t asked_ = 0;  // questions of all sessions not yet answered
   uint64_t answers_ = 0;
   bool is_stopping_ = false;
-  std::deque<SessionId> waiting_;  // for room, the longest first
+  std::deque<SessionId> waiting_;      // for room, the longest first
+  const Session* admitted_ = nullptr;  // the first of them, while it goes on
   SlowLog slow_log_;
   uint64_t pause_ends_ms_ = 0;  // by mono_ms(); 0: there is no pause
   bool pauses_only_writes_ = false;

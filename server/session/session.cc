@@ -378,7 +378,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   if (!has_room_for_answer(spec, args)) {
     return false;
   }
-  if (spec.needs_cluster && hub_.is_full()) {
+  if (spec.needs_cluster && hub_.is_full_for(*this)) {
     hub_.wait_for_room(*this);
     return false;
   }

@@ -13,7 +13,7 @@ import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from endure.ledger import WRITERS, Ledger, Load, ask, told  # noqa: E402
+from endure.ledger import WRITERS, Ledger, Load, ask, is_for_lack_of_members, told  # noqa: E402
 from endure.log_damage import DAMAGES, damage, logs_of  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.disk import ShimmedDisk  # noqa: E402
@@ -180,8 +180,14 @@ class Crashes:
             self._find("told", [f"{damaged.name} says nothing of {self._damaged_log}, {self._how_damaged}"])
 
     def _check_reads(self, node):
+        found = self._ledger.read(node)
+        if any(map(is_for_lack_of_members, found)):
+            self._tally["reads asked again"] += 1
+            self.cluster.settle()
+            found = [again if is_for_lack_of_members(first) else first
+                     for first, again in zip(found, self._ledger.read(node))]
         self._find("reads", [f"at {node.name} " + self._case(place, held)
-                             for place, held in zip(self._ledger.places, self._ledger.read(node))
+                             for place, held in zip(self._ledger.places, found)
                              if held not in place.may_hold])
 
     def _check_repair(self):

@@ -36,6 +36,11 @@ def ask(node, *commands):
         connection.disconnect()
 
 
+def is_for_lack_of_members(reply, errors=("NOREPLICAS", "NOQUORUM")):
+    """So also where one was taken for down while the machine stood still."""
+    return isinstance(reply, Exception) and str(reply).startswith(errors)
+
+
 class String:
     """A place: one writer has it, and what it holds is a tuple of siblings."""
 
@@ -198,7 +203,8 @@ class Load:
     def _note(self, place, reply):
         if isinstance(reply, Exception):
             self._last_error = reply
-            self._failed.add(place)
+            if not is_for_lack_of_members(reply, ("NOREPLICAS",)):  # which applied nothing
+                self._failed.add(place)
             return
         if not place.acknowledge(reply):
             self.wrong_replies.append(f"{place.name} was answered {reply}")

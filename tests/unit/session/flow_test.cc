@@ -94,6 +94,21 @@ TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   EXPECT_TRUE(session_.wants_read() && other.wants_read() && third.wants_read());
 }
 
+TEST_F(FlowTest, RoomGoesToWhoHasWaitedLongest) {
+  worker_.settings().operations_max = 1;
+  Session& waiting = worker_.connect();
+  receive(session_, line("GET first"));
+  receive(waiting, line("GET second"));
+  service().answer(0);
+  receive(session_, line("GET third"));  // before the turn ends
+  resume();
+  ASSERT_EQ(asked(), 2U);
+  EXPECT_EQ(service().asked()[1].key, "second");
+  service().answer(1);
+  resume();
+  ASSERT_EQ(asked(), 3U);
+}
+
 TEST_F(FlowTest, ASessionThatLeavesWhileItWaitsForRoomIsInNobodysWay) {
   worker_.settings().operations_max = 1;
   Session& other = worker_.connect();
