@@ -13,7 +13,7 @@ HEALED_WITHIN_S = 30
 
 class CollectionsTest(unittest.TestCase):
     def start(self, size, directives=None):
-        cluster = Cluster(size, {"request-timeout-ms": 10000, **(directives or {})})
+        cluster = self.cluster = Cluster(size, {"request-timeout-ms": 10000, **(directives or {})})
         self.addCleanup(cluster.destroy)
         cluster.start()
         return cluster
@@ -22,14 +22,10 @@ class CollectionsTest(unittest.TestCase):
     def client(node):
         return redis.Redis(port=node.port, decode_responses=True, socket_timeout=30)
 
-    def wait_for_members(self, node, count):
-        wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred"), 30,
-                   f"{node.name} sees {count} members up")
-
     def wait_for_side(self, nodes):
         """Any of them may have to serve a request."""
         for node in nodes:
-            self.wait_for_members(node, len(nodes))
+            self.cluster.wait_for_members(node, len(nodes))
 
     @staticmethod
     def change(client, side, removed):
@@ -75,7 +71,7 @@ class CollectionsTest(unittest.TestCase):
         self.assertGreater(len(removed["b"]), KEYS // 2)
         for node in first:
             node.resume()
-        self.wait_for_members(first[0], 5)
+        self.cluster.wait_for_members(first[0], 5)
         self.check_healed(cluster, removed)
 
     def check_healed(self, cluster, removed):
@@ -106,12 +102,12 @@ class CollectionsTest(unittest.TestCase):
         client.hset("cart", "milk", 1)
         for node in cluster.nodes[1:]:
             node.kill()
-        self.wait_for_members(cluster.nodes[0], 1)
+        self.cluster.wait_for_members(cluster.nodes[0], 1)
         with self.assertRaisesRegex(redis.ResponseError, "^NO"):
             client.hincrby("cart", "milk", 1)
         cluster.nodes[1].start()
         cluster.nodes[1].wait_ready()
-        self.wait_for_members(cluster.nodes[0], 2)
+        self.cluster.wait_for_members(cluster.nodes[0], 2)
         self.assertEqual(client.hincrby("cart", "milk", 1), 2)
 
     def test_values_of_all_nodes_after_a_restart(self):

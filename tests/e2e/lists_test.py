@@ -14,7 +14,7 @@ HEALED_WITHIN_S = 30
 
 class ListsTest(unittest.TestCase):
     def start(self, size, directives=None):
-        cluster = Cluster(size, {"request-timeout-ms": 10000, **(directives or {})})
+        cluster = self.cluster = Cluster(size, {"request-timeout-ms": 10000, **(directives or {})})
         self.addCleanup(cluster.destroy)
         cluster.start()
         return cluster
@@ -22,10 +22,6 @@ class ListsTest(unittest.TestCase):
     @staticmethod
     def client(node):
         return redis.Redis(port=node.port, decode_responses=True, socket_timeout=30)
-
-    def wait_for_members(self, node, count):
-        wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred"), 30,
-                   f"{node.name} sees {count} members up")
 
     def test_a_list_that_is_rotated_keeps_its_lifetime(self):
         client = self.client(self.start(1, {"storage-engine": "memory"}).nodes[0])
@@ -68,13 +64,13 @@ class ListsTest(unittest.TestCase):
             for node in side:
                 node.resume()
             for node in side:
-                self.wait_for_members(node, len(side))
+                self.cluster.wait_for_members(node, len(side))
             taken.append(self.change(side[0], name))
         self.assertTrue(taken[0])
         self.assertFalse(taken[0] & taken[1])
         for node in first:
             node.resume()
-        self.wait_for_members(first[0], 5)
+        self.cluster.wait_for_members(first[0], 5)
         wait_until(lambda: all("agree\n1" in redis_cli(cluster.ports[0], "DEXPLAIN", f"jobs:{number}")
                                for number in range(KEYS)), HEALED_WITHIN_S, "all copies are equal")
         for number in range(KEYS):

@@ -112,6 +112,16 @@ class Cluster:
         """Waits until each node sees every other up: then all give the same answers on the ring."""
         wait_until(self._all_see_all, self._ready_timeout_s, "every node sees every other")
 
+    def wait_for_members(self, node, count):
+        """Until that node sees so many up. Where it never does, the error tells how all nodes are."""
+        try:
+            wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred").splitlines(), 30,
+                       f"{node.name} sees {count} members up")
+        except TimeoutError as error:
+            logs = "".join(f"\n{one.name} {'runs' if one.alive() else 'has ended'}:\n{one.log()[-1500:]}"
+                           for one in self.nodes)
+            raise TimeoutError(f"{error}\n{redis_cli(node.port, 'CLUSTER', 'NODES')}{logs}") from None
+
     def _all_see_all(self):
         seen = f"members_up:{len(self.nodes)}"
         return all(seen in redis_cli(node.port, "INFO", "kindred").splitlines()
