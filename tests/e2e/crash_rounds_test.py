@@ -8,6 +8,7 @@ from endure.ledger import ask
 from endure.log_damage import logs_of
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk
+from harness.wait import wait_until
 
 SEED = 1
 LARGE_BUFFER = (64 << 20,)  # never handed over within a round, so there is a log to damage
@@ -63,6 +64,21 @@ class CrashRoundsTest(unittest.TestCase):
         disk.lose_unsynced()
         cluster.start()
         self.assertEqual(ask(node, ("HLEN", "h")), [fields])
+
+    def test_a_log_that_nobody_waits_for_is_synced_with_its_hand_over(self):
+        """Else a start could replay its beginning over what the engine has of its end."""
+        cluster = Cluster(1, {"workers": 1, "durability": "async", "request-timeout-ms": 10000,
+                              "storage-engine-setting": ("buffer-bytes", 4096)})
+        self.addCleanup(cluster.destroy)
+        node, = cluster.nodes
+        disk = ShimmedDisk(node)
+        cluster.start()
+        for number in range(10):  # each fills the buffer, so the next begins a log
+            ask(node, ("SET", number, "v" * 5000))
+        log = logs_of(node)[-1]
+        ask(node, ("SET", "next", "v"))
+        wait_until(lambda: not log.exists(), 30, "it is handed over")
+        self.assertTrue(disk.was_synced(log))
 
     def test_without_the_buffer_a_node_has_what_was_in_its_log(self):
         with Cluster(1, {"request-timeout-ms": 10000}) as cluster:

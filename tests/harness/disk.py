@@ -87,6 +87,10 @@ class ShimmedDisk:
         aside.write_text(state)
         aside.rename(self._control)
 
+    def was_synced(self, path):
+        return any(line.startswith("synced ") and line.endswith(f" {path}")
+                   for line in self._journal.read_text().splitlines())
+
     def lose_unsynced(self):
         """As a loss of power would: takes from the files of a killed node what was never synced.
         Returns how many bytes that were."""
