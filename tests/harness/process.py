@@ -1,12 +1,15 @@
 """One server process and its log."""
 
 import atexit
+import fcntl
+import functools
 import os
 import pathlib
 import random
 import signal
 import socket
 import subprocess
+import tempfile
 import weakref
 
 from harness.wait import wait_until
@@ -16,8 +19,18 @@ _alive = weakref.WeakSet()
 _given_out = set()
 
 
+@functools.cache
+def _reservations():
+    """A file with a byte for each port. Who has locked the byte has the port, until that process ends."""
+    path = os.path.join(tempfile.gettempdir(), f"kindred-test-ports-{os.getuid()}")
+    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+
+
 def free_port():
-    """A loopback port free now, given out once, below the range that outgoing sockets take."""
+    """A loopback port free now, given out once, below the range that outgoing sockets take.
+
+    Tests in other processes don't get it either. Else a node could start on the port of their stopped one,
+    be greeted by their cluster, and end because two clusters list its address."""
     while True:
         port = random.randint(12000, 31000)
         if port in _given_out:
@@ -25,6 +38,7 @@ def free_port():
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))
+                fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
             except OSError:
                 continue
         _given_out.add(port)
@@ -61,6 +75,12 @@ class Process:
 
     def alive(self):
         return self._child is not None and self._child.poll() is None
+
+    def condition(self):
+        """In words, for an error's text."""
+        if self._child is None:
+            return "was never started"
+        return "runs" if self.alive() else f"ended with {self._child.returncode}"
 
     def log(self):
         """What this run has logged."""

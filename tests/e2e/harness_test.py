@@ -1,0 +1,21 @@
+"""What the other tests rely on."""
+
+import pathlib
+import subprocess
+import sys
+import unittest
+
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+# All of these draw the same numbers. Each keeps its port until its input ends.
+TAKE_A_PORT = ("import random, sys; from harness.process import free_port; "
+               "random.seed(1); print(free_port(), flush=True); sys.stdin.read()")
+
+
+class HarnessTest(unittest.TestCase):
+    def take_a_port(self):
+        taker = self.enterContext(subprocess.Popen([sys.executable, "-c", TAKE_A_PORT], cwd=TESTS, text=True,
+                                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        return int(taker.stdout.readline())
+
+    def test_a_port_is_one_process_s_own_though_nobody_listens_there(self):
+        self.assertNotEqual(self.take_a_port(), self.take_a_port())
