@@ -257,7 +257,10 @@ void ModifyBatches::on_look_reply(NodeId from, const LookReply& reply, Now now) 
     batch->told.add(ack);
   }
   asked->status = Batch::Asked::Status::kDone;
-  if (reply.status == FetchStatus::kOk && take_in(*batch, reply)) {
+  // A new owner is only told. Whole as it is, it may lack a write that two other new owners have.
+  const bool is_read =
+      contains(core_.owners(batch->partition()), from) || KINDRED_BUG(new_owner_seen_as_old);
+  if (is_read && reply.status == FetchStatus::kOk && take_in(*batch, reply)) {
     batch->seen.add(ack);
   } else {
     ask_enough(*batch, now);

@@ -191,6 +191,27 @@ TEST(Moves, ALookAtTheOldOwnersTellsTheNewToo) {
   EXPECT_TRUE(node.replied(token));
 }
 
+// Nodes 2 and 3 have acknowledged a 7 for the old owners, 3 and 5 for the new; 1 and 4 missed it.
+// Node 4 is whole, node 5 is still arriving.
+TEST(Moves, ANewOwnerDoesNotStandInForAnOldOneInALook) {
+  Node node;
+  node.move(move_to({4, 3, 5}), kMoved);
+  node.shard().set_alive(5, true, node.now);
+  node.shard().set_alive(3, false, node.now);
+  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
+  const std::vector<Sent> looks = node.ports.take<Look>();
+  ASSERT_EQ(targets(looks), (std::vector<NodeId>{2, 4, 5}));
+  node.answer_look(looks[1], {State{}});
+  node.answer_look(looks[2], {State{}}, FetchStatus::kFilling);
+  EXPECT_TRUE(node.ports.stores.empty()) << "of the old owners this node alone was seen";
+  node.answer_look(looks[0], {register_state({stamp_ms_from(node.now, -5), 9}, "7")});
+  for (const Sent& write : node.ports.take<LookedWrite>()) {
+    node.ack_looked(write);
+  }
+  ASSERT_TRUE(node.replied(token));
+  EXPECT_EQ(node.outcome(token).integer, 8);
+}
+
 TEST(Moves, AReplicaRefusesOtherStepsThanItsOwn) {
   Node node;
   node.move(move_to({1, 2, 4}), kMoved);
