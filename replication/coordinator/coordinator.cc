@@ -248,7 +248,8 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   }
   const uint8_t spread_wanted = op.quorum.write.needed;
   op.quorum = quorums_.of(op.spec, op.key.ref());
-  if (op.stage == Stage::kModifying) {
+  if (op.stage == Stage::kModifying &&
+      (op.quorum.error == RuleError::kNone || KINDRED_BUG(modify_outlives_quorum))) {
     return count_owners_alone(op);  // its batch goes on
   }
   if (op.stage == Stage::kElsewhere) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
@@ -84,6 +85,10 @@ struct ModifyBatch {
   void let_go() {
     keys.clear();
     outcomes.clear();
+  }
+  /// While the partition moves: how many of its new owners know of the dot.
+  size_t new_owners_told() const {
+    return static_cast<size_t>(std::ranges::count(told.all(), true, &Ack::is_new_owner));
   }
   /// Answers to what was asked under an earlier id count no more.
   void forget_answers() {

@@ -206,7 +206,12 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
     }
   }
   // One more is asked in place of each that is silent.
-  if (ask_next(*batch, core_.owners(batch->partition()))) {
+  const uint16_t partition = batch->partition();
+  bool has_asked = ask_next(*batch, core_.owners(partition));
+  if (core_.reads_old(partition) && batch->new_owners_told() < batch->quorum.modify_read_new) {
+    has_asked = ask_next(*batch, core_.cluster().find_move(partition)->new_owners) || has_asked;
+  }
+  if (has_asked) {
     batch->asked_us = now.mono_us;
     deadlines_.add(id, now.mono_us + SilentPeers::kPatienceUs);
   }

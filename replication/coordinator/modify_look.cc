@@ -147,9 +147,7 @@ Verdict ModifyBatches::judge_look(const Batch& batch) const {
       KINDRED_BUG(new_owners_not_told)) {
     return verdict;
   }
-  const auto& told = batch.told.all();
-  const auto of_new = static_cast<size_t>(
-      std::count_if(told.begin(), told.end(), [](const Ack& ack) { return ack.is_new_owner; }));
+  const size_t of_new = batch.new_owners_told();
   if (of_new >= batch.quorum.modify_read_new) {
     return verdict;
   }

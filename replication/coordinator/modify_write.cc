@@ -36,10 +36,12 @@ bool know_other_writers(std::span<const CausalContext> copies, const CausalConte
 }
 
 /// Whether what a batch read of a key may be on fewer than W copies. Then a later look could miss
-/// it, though other keys were written on the strength of it.
-bool may_vanish(const ModifyBatch& batch, size_t key, const State& read) {
+/// it, though other keys were written on the strength of it. `reads_old`: the partition moves,
+/// and later looks go to new owners, of whom none was seen.
+bool may_vanish(const ModifyBatch& batch, size_t key, const State& read, bool reads_old) {
   const bool is_on_quorum = !batch.keys[key].has_seen && !batch.keys[key].has_changed &&
-                            batch.seen.size() >= batch.quorum.write.needed;
+                            batch.seen.size() >= batch.quorum.write.needed &&
+                            (!reads_old || KINDRED_BUG(read_sure_by_old_owners));
   return !is_on_quorum && !read.never_written() && !KINDRED_BUG(unsure_read_not_written);
 }
 
@@ -150,7 +152,8 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
   for (size_t i = 0; i < keys.size(); ++i) {
     Mutation& mutation = computed.writes[i];
     if (mutation.effect == Mutation::Effect::kNothing) {
-      if (before[i].large == nullptr && may_vanish(batch, i, states[i])) {
+      if (before[i].large == nullptr &&
+          may_vanish(batch, i, states[i], core_.reads_old(batch.partition()))) {
         writes.push_back({.key = keys[i],
                           .record = core_.encode_to_keep(keys[i], states[i]),
                           .before = before[i].mark,

@@ -212,6 +212,38 @@ TEST(Moves, ANewOwnerDoesNotStandInForAnOldOneInALook) {
   EXPECT_EQ(node.outcome(token).integer, 8);
 }
 
+TEST(Moves, ALookTellsAnotherNewOwnerInPlaceOfASilentOne) {
+  Node node;
+  node.move(move_to({1, 4, 5}), kMoved);
+  node.shard().set_alive(5, true, node.now);
+  node.submit(Node::modify(Modification::kIncrement, 1));
+  const std::vector<Sent> looks = node.ports.take<Look>();
+  ASSERT_EQ(targets(looks), (std::vector<NodeId>{2, 4}));
+  node.answer_look(looks[0], {State{}});
+  node.pass_ms(SilentPeers::kPatienceUs / 1000 + Shard::kTickMs);
+  const std::vector<Sent> more = node.ports.take<Look>();
+  ASSERT_EQ(targets(more), (std::vector<NodeId>{3, 5}));
+  node.answer_look(sent_to(more, 5), {State{}});
+  EXPECT_FALSE(node.ports.take<LookedWrite>().empty());
+}
+
+TEST(Moves, AReadModifyWriteEndsWhereItsQuorumHasBecomeTooLarge) {
+  for (const bool is_written : {false, true}) {
+    Node node;
+    Operation increment = Node::modify(Modification::kIncrement, 1);
+    increment.quorum.w = 3;
+    const ClientToken token = node.submit(increment);
+    if (is_written) {
+      node.answer_look(node.ports.take<Look>().at(0), {State{}});
+    }
+    node.reown({1, 2}, kMoved);
+    ASSERT_TRUE(node.replied(token));
+    EXPECT_EQ(node.outcome(token).code,
+              is_written ? OutcomeCode::kNoQuorumWrite : OutcomeCode::kNoReplicas);
+    EXPECT_EQ(node.ports.held("k").never_written(), !is_written);
+  }
+}
+
 TEST(Moves, AReplicaRefusesOtherStepsThanItsOwn) {
   Node node;
   node.move(move_to({1, 2, 4}), kMoved);

@@ -132,6 +132,25 @@ TEST(TransactionOfSeveralKeys, WhatWasReadAndIsNotOnAQuorumIsWrittenToo) {
   }
 }
 
+// W old owners hold "a". That says nothing of the new ones, who are read next.
+TEST(TransactionOfSeveralKeys, WhatWasReadOfOldOwnersIsWrittenToo) {
+  Node node;
+  node.move(move_to({1, 2, 4}), kEpoch + 1);
+  const State read = some_state(node);
+  node.ports.hold("a", read);
+  TransactionProgram program;
+  program.keys = {watched_key(node, "a", read), unwatched_key("b")};
+  program.actions.push_back(add_one_to(1));
+  Operation operation = add_to_both();
+  operation.value = Value::copied(encode_program(program));
+  node.submit(operation);
+  node.answer_look(node.ports.take<Look>().at(0), {read, State{}});
+  agree(node);
+  const Sent write = node.ports.take<LookedWrite>().at(0);
+  EXPECT_EQ(write.as<LookedWrite>()->entries.size(), 2U);
+  EXPECT_EQ(node.state_in(write), read);
+}
+
 TEST(TransactionOfSeveralKeys, NothingIsWrittenWhereAWatchedKeyHasMoved) {
   Node node;
   const State seen = register_state({stamp_ms_from(node.now, -9), 9}, "1");
