@@ -118,7 +118,7 @@ class Cluster:
             wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred").splitlines(), 30,
                        f"{node.name} sees {count} members up")
         except TimeoutError as error:
-            logs = "".join(f"\n{one.name} {'runs' if one.alive() else 'has ended'}:\n{one.log()[-1500:]}"
+            logs = "".join(f"\n{one.name} {one.condition()}:\n{one.log()[-1500:]}"
                            for one in self.nodes)
             raise TimeoutError(f"{error}\n{redis_cli(node.port, 'CLUSTER', 'NODES')}{logs}") from None
 
