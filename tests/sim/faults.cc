@@ -220,6 +220,9 @@ bool Faults::loss_allowed() {
 
 /// Who changes the ring needs a majority: all members have their votes, and enough would be left.
 bool Faults::vote_spared() {
+  if (cluster_.ring_operator().expects_late_join()) {
+    return false;
+  }
   size_t members = 0;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     if (cluster_.ring_operator().is_member(number)) {

@@ -17,12 +17,12 @@ class Faults {
   void schedule();
   /// Whether a copy may lose what it acknowledged: the design bears one such copy at a time.
   bool loss_allowed();
+  bool vote_spared();
   /// Nodes whose copies are all whole again have nothing lost.
   void refresh_loss();
 
  private:
   SimNode& any_node();
-  bool vote_spared();
   bool may_crash(const SimNode& node);
   void every(uint32_t mean_ms, void (Faults::*fault)());
   void start_later(SimNode& node, uint64_t delay_us);

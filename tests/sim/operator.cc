@@ -11,6 +11,7 @@ namespace kindred::sim {
 namespace {
 
 constexpr uint64_t kLookUs = 300'000;
+constexpr uint64_t kLateJoinUs = 5'000'000;  // so long after its node has gone, a join may be made
 /// Fewer members than N would make W and R of fewer copies.
 constexpr size_t kMembersMin = 3;
 
@@ -102,6 +103,10 @@ std::shared_ptr<const ClusterDocument> Operator::newest() {
 bool Operator::is_member(Number number) {
   const auto document = newest();
   return document != nullptr && document->find_peer_address(SimNode::address_of(number)) != nullptr;
+}
+
+bool Operator::expects_late_join() const {
+  return cluster_.queue().now_us() < late_join_until_us_;
 }
 
 bool Operator::spares_an_owner(uint32_t key) {
@@ -402,10 +407,19 @@ bool Operator::has_been_met(const SimNode& leaver, uint32_t key, const Knowledge
 
 /// It died as it was about to end, and when it was started again there was nothing left of it.
 void Operator::has_gone(SimNode& node) {
-  if (node.is_up() && node.document() == nullptr) {
-    node.stop(false);
-    has_left(node, false);
+  if (!node.is_up() || node.document() != nullptr) {
+    return;
   }
+  // It may have asked to join, and then becomes a member without a vote: that is a loss like
+  // others.
+  if (node.joins_by_itself) {
+    if (!cluster_.faults().vote_spared()) {
+      return;
+    }
+    late_join_until_us_ = cluster_.queue().now_us() + kLateJoinUs;
+  }
+  node.stop(false);
+  has_left(node, false);
 }
 
 void Operator::has_left(SimNode& node, bool starts_anew) {

@@ -35,6 +35,8 @@ class Operator {
   }
   /// Whether the newest document lists the node.
   bool is_member(Number number);
+  /// A node that is gone for good may yet be made a member.
+  bool expects_late_join() const;
   /// Whether W copies of the key are there while one of its owners, now or of where it moves, is
   /// not: it may have to begin as a copy anew.
   bool spares_an_owner(uint32_t key);
@@ -76,6 +78,7 @@ class Operator {
   bool has_begun_ = false;
   bool is_clearing_ = false;
   uint64_t next_change_us_ = 0;
+  uint64_t late_join_until_us_ = 0;
   uint64_t next_copies_us_ = 0;
   bool is_changing_copies_ = false;
 };
