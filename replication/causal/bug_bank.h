@@ -30,6 +30,7 @@
   X(new_owner_seen_as_old, "while the old owners are read, a new one counts among those seen")    \
   X(modify_outlives_quorum, "a read-modify-write goes on where its W has become too large")       \
   X(read_sure_by_old_owners, "what a transaction read counts as on a quorum by the old owners")   \
+  X(silent_new_owner_awaited, "a look waits for a new owner that is silent, and tells no other")  \
   X(new_owners_not_told, "while the old owners are read, the new are not told")                   \
   X(new_copy_told_nothing, "a copy serves without reckoning with what its sources were told")     \
   X(lock_free_by_own_clock, "SET NX takes a key for gone as soon as its own clock says so")       \

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/causal/bug_bank.h"
 #include "replication/coordinator/modify_batches.h"
 #include "replication/types/element_request.h"
 
@@ -208,7 +209,8 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
   // One more is asked in place of each that is silent.
   const uint16_t partition = batch->partition();
   bool has_asked = ask_next(*batch, core_.owners(partition));
-  if (core_.reads_old(partition) && batch->new_owners_told() < batch->quorum.modify_read_new) {
+  if (core_.reads_old(partition) && batch->new_owners_told() < batch->quorum.modify_read_new &&
+      !KINDRED_BUG(silent_new_owner_awaited)) {
     has_asked = ask_next(*batch, core_.cluster().find_move(partition)->new_owners) || has_asked;
   }
   if (has_asked) {

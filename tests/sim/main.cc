@@ -33,6 +33,23 @@ struct Options {
   std::string resume;  // the file that a run's progress is kept in
 };
 
+constexpr const char* kUsage =
+    "kindred-sim runs whole clusters under faults, one for each seed (docs/design/simulator.md).\n"
+    "  --seeds 100 --first-seed 1  which seeds\n"
+    "  --seconds 30                of simulated time for each\n"
+    "  --clients KIND[,...]        clients that contend for few keys, such as counters; or all\n"
+    "  --ring-changes              nodes join and leave in each seed, not in every fourth\n"
+    "  --peaceful                  only the seeds in which nothing fails\n"
+    "  --keep-going                list the seeds that fail, and go on\n"
+    "  --resume FILE               keep the progress there, and go on from it\n"
+    "  --twice                     run each seed twice, and compare the runs\n"
+    "  --verbose                   print the whole history of a seed that fails\n"
+    "  --list-bugs                 the planted bugs\n"
+    "Only in the build with planted bugs:\n"
+    "  --bug NAME                  switch one on\n"
+    "  --replay-bug-bank           see that each is caught by its known seed\n"
+    "  --find-bug-seeds            look for seeds that catch them\n";
+
 struct BugName {
   const char* name;
   const char* text;
@@ -477,8 +494,11 @@ int main(int argc, char** argv) {
       options.runs_twice = true;
     } else if (name == "--verbose") {
       options.is_verbose = true;
+    } else if (name == "--help") {
+      std::printf("%s", sim::kUsage);
+      return 0;
     } else {
-      std::fprintf(stderr, "unknown argument %s\n", name.c_str());
+      std::fprintf(stderr, "unknown argument %s\n%s", name.c_str(), sim::kUsage);
       return 2;
     }
   }

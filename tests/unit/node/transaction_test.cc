@@ -112,21 +112,27 @@ TEST(TransactionOfSeveralKeys, AllAreReadAtOnceAndWrittenAsOne) {
   EXPECT_EQ(integers_of(node.outcome(token)), (std::vector<int64_t>{42, 1}));
 }
 
+/// The write of a transaction that only reads "a" and adds to "b". This node holds `own` for "a",
+/// the other owner that is looked at `others`.
+Sent write_after_reading(Node& node, const State& own, const State& others) {
+  node.ports.hold("a", own);
+  TransactionProgram program;
+  program.keys = {watched_key(node, "a", own), unwatched_key("b")};
+  program.actions.push_back(add_one_to(1));
+  Operation operation = add_to_both();
+  operation.value = Value::copied(encode_program(program));
+  node.submit(operation);
+  node.answer_look(node.ports.take<Look>().at(0), {others, State{}});
+  agree(node);
+  return node.ports.take<LookedWrite>().at(0);
+}
+
 // Else "a" could vanish, as no client was told of it, and "b" would stand on what never was.
 TEST(TransactionOfSeveralKeys, WhatWasReadAndIsNotOnAQuorumIsWrittenToo) {
   for (const bool is_on_quorum : {true, false}) {
     Node node;
     const State read = some_state(node);
-    node.ports.hold("a", read);
-    TransactionProgram program;
-    program.keys = {watched_key(node, "a", read), unwatched_key("b")};
-    program.actions.push_back(add_one_to(1));
-    Operation operation = add_to_both();
-    operation.value = Value::copied(encode_program(program));
-    node.submit(operation);
-    node.answer_look(node.ports.take<Look>().at(0), {is_on_quorum ? read : State{}, State{}});
-    agree(node);
-    const Sent write = node.ports.take<LookedWrite>().at(0);
+    const Sent write = write_after_reading(node, read, is_on_quorum ? read : State{});
     EXPECT_EQ(write.as<LookedWrite>()->entries.size(), is_on_quorum ? 1U : 2U);
     EXPECT_EQ(node.state_in(write) == read, !is_on_quorum);
   }
@@ -137,16 +143,7 @@ TEST(TransactionOfSeveralKeys, WhatWasReadOfOldOwnersIsWrittenToo) {
   Node node;
   node.move(move_to({1, 2, 4}), kEpoch + 1);
   const State read = some_state(node);
-  node.ports.hold("a", read);
-  TransactionProgram program;
-  program.keys = {watched_key(node, "a", read), unwatched_key("b")};
-  program.actions.push_back(add_one_to(1));
-  Operation operation = add_to_both();
-  operation.value = Value::copied(encode_program(program));
-  node.submit(operation);
-  node.answer_look(node.ports.take<Look>().at(0), {read, State{}});
-  agree(node);
-  const Sent write = node.ports.take<LookedWrite>().at(0);
+  const Sent write = write_after_reading(node, read, read);
   EXPECT_EQ(write.as<LookedWrite>()->entries.size(), 2U);
   EXPECT_EQ(node.state_in(write), read);
 }
