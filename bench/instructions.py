@@ -17,7 +17,7 @@ import tempfile
 
 import measure
 import servers
-from servers import ONE, ROOT, wait_until
+from servers import ONE, ROOT, redis_cli, wait_until
 
 BASELINE = ROOT / "bench" / "baselines" / "instructions.json"
 TOLERANCE = 0.05
@@ -52,7 +52,7 @@ class Callgrind:
                 "--trace-children=no"]
 
     @staticmethod
-    def count(folder, running):
+    def count(folder, running, hedged_reads):
         total = 0
         for node in running.nodes:
             total += int(re.search(r"Collected : (\d+)", node.log()).group(1))
@@ -60,26 +60,39 @@ class Callgrind:
 
 
 class Strace:
-    """System calls of all threads: c=1, P=1."""
+    """System calls of all threads: c=1, P=1.
+
+    Two kinds are left out, as the machine's speed decides how many there are: waits that a timer
+    ended, and the calls of a read that was asked of one more replica because the first was late.
+    """
 
     suffix = "syscalls"
     connections, pipeline, requests = 1, 1, (500, 2500)
+    CALL = re.compile(r"^\d+ +\w+\(", re.MULTILINE)
+    TIMED_OUT = re.compile(r"epoll_p?wait\b.*\[\], \d+, [1-9]\d*\b.*= 0$", re.MULTILINE)
+    CALLS_OF_HEDGE = 6  # a write, a wait and a read, there and back
 
     @staticmethod
     def prefix(folder):
         # -D keeps the server this process's own child, which can then be stopped by its pid.
-        return ["strace", "-D", "-f", "-c", "-o", f"|cat >> {folder}/counts"]
+        return ["strace", "-D", "-f", "-s", "0", "-o",
+                f"|cat > {folder}/$$.part && mv {folder}/$$.part {folder}/$$.trace"]
 
-    @staticmethod
-    def count(folder, running):
-        path = pathlib.Path(folder) / "counts"
-        ends = re.compile(r"^100\.00\s+\S+\s+\S+\s+(\d+)\s.*total$", re.MULTILINE)
-
-        def totals():
-            found = ends.findall(path.read_text()) if path.exists() else []
+    @classmethod
+    def count(cls, folder, running, hedged_reads):
+        def traces():
+            found = list(pathlib.Path(folder).glob("*.trace"))
             return found if len(found) == len(running.nodes) else None
 
-        return sum(map(int, wait_until(totals, 30, "strace has written its counts")))
+        text = "".join(path.read_text() for path in wait_until(traces, 30, "strace has ended"))
+        return (len(cls.CALL.findall(text)) - len(cls.TIMED_OUT.findall(text))
+                - cls.CALLS_OF_HEDGE * hedged_reads)
+
+
+def hedged_reads(port):
+    """Of a node since its start; redis-server has none."""
+    found = re.search(r"^hedged_reads:(\d+)", redis_cli(port, "INFO", "everything"), re.MULTILINE)
+    return int(found.group(1)) if found else 0
 
 
 def count_of_run(tool, subject_name, command, requests):
@@ -93,8 +106,9 @@ def count_of_run(tool, subject_name, command, requests):
                                  requests, connections=tool.connections)
             if found["errors"]:
                 raise RuntimeError(f"{subject_name}: {found['first_error']}")
+            hedged = hedged_reads(running.ports[0])
             running.stop()
-            return tool.count(folder, running)
+            return tool.count(folder, running, hedged)
         finally:
             running.destroy()
 
