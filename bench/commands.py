@@ -2,14 +2,10 @@
 connections. Each figure is the median of the ratios within one repetition."""
 
 import argparse
-import contextlib
-import socket
+import concurrent.futures
 import statistics
-import threading
-import time
 
 import servers
-from differential.replies import command
 from harness.cluster import redis_cli
 from measure import loadgen
 from redis_benchmark import redis_benchmark
@@ -21,40 +17,28 @@ RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP
           ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5)]
 SCRIPTS_A_SECOND = 1000
 P99_GROWTH_MAX = 1.5
+P99_SECONDS = 3
+# The other clients, 50 connections: their name, and the load generator's options.
+OTHERS = {"SET": "--command set", "GET": "--command get", "10,000 GETs/s": "--command get --rate 10000"}
 
 
-@contextlib.contextmanager
-def scripts_running(port):
-    """One connection sends them on time, whether the earlier ones are answered or not."""
-    is_over = threading.Event()
+def p99_growth(port, options):
+    """By how much a thousand scripts a second raise the p99 of other clients at the same node.
 
-    def send(connection):
-        began, sent = time.monotonic(), 0
-        while not is_over.wait(max(0, began + sent / SCRIPTS_A_SECOND - time.monotonic())):
-            connection.sendall(command([b"EVAL", SCRIPT.encode(), b"1", b"paced:%d" % (sent % 1000)]))
-            sent += 1
-        connection.shutdown(socket.SHUT_WR)
-
-    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
-        sender = threading.Thread(target=send, args=[connection])
-        sender.start()
-        try:
-            yield
-        finally:
-            is_over.set()
-            sender.join()
-        if errors := [line for line in connection.makefile("rb") if not line.startswith(b":")]:
-            raise RuntimeError(f"{len(errors)} scripts failed, the first with {errors[0]}")
-
-
-def p99_growth(port, name):
-    """By how much a thousand scripts a second raise the p99 of other clients at the same node."""
+    The scripts come over many connections: one runs them in turn, and falls behind.
+    """
     def p99_us():
-        return loadgen([port], "--command", name, "--keys", 100_000, "--connections", 50, "--seconds", 3)["p99_us"]
+        return loadgen([port], *options.split(), "--seconds", P99_SECONDS)["p99_us"]
 
     quiet = p99_us()
-    with scripts_running(port):
-        return p99_us() / quiet
+    with concurrent.futures.ThreadPoolExecutor(1) as beside:
+        running = beside.submit(loadgen, [port], "--command", "script", "--keys", 1000,
+                                "--rate", SCRIPTS_A_SECOND, "--seconds", P99_SECONDS)
+        growth = p99_us() / quiet
+    scripts = running.result()
+    if scripts["errors"]:
+        raise RuntimeError(f"{scripts['errors']} scripts failed, the first with {scripts['first_error']}")
+    return growth, scripts["ops_per_s"]
 
 
 def measure(port, redis_port, load):
@@ -65,7 +49,7 @@ def measure(port, redis_port, load):
     for keys, name in ((1, "1 key"), (100_000, "100000 keys")):
         rates[f"INCR, {name}"] = redis_benchmark(port, *load, "-r", keys, "INCR", "a:__rand_int__")["INCR"]
         rates[f"script, {name}"] = redis_benchmark(port, *load, "-r", keys, "EVAL", SCRIPT, 1, "b:__rand_int__")["EVAL"]
-    return rates | {f"p99 of {name}": p99_growth(port, name) for name in ("set", "get")}
+    return rates | {f"p99 of {name}": p99_growth(port, options) for name, options in OTHERS.items()}
 
 
 def main():
@@ -87,9 +71,9 @@ def main():
         ratio = statistics.median(run[name] / run[beside] for run in runs)
         print(f"{name:20}{statistics.median(run[name] for run in runs):8,.0f} a second, {ratio:5.2f} x {beside}"
               + ("" if ratio >= goal else f"   below {goal:.2f}"))
-    for name in ("p99 of set", "p99 of get"):
-        growth = statistics.median(run[name] for run in runs)
-        print(f"{name:20}{growth:5.2f} x beside {SCRIPTS_A_SECOND:,} scripts a second"
+    for name in (f"p99 of {others}" for others in OTHERS):
+        growth, rate = map(statistics.median, zip(*(run[name] for run in runs)))
+        print(f"{name:21}{growth:7.2f} x beside {rate:,.0f} scripts a second"
               + ("" if growth <= P99_GROWTH_MAX else f"   above {P99_GROWTH_MAX}"))
 
 

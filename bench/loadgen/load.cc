@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -20,6 +21,8 @@ namespace {
 
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr size_t kPayloadSlack = 64 * 1024;
+constexpr uint64_t kTimerEvent = UINT64_MAX;  // the others are indexes of connections
+constexpr std::string_view kScript = "return redis.call('INCR', KEYS[1])";
 
 uint64_t now_ns() {
   timespec time{};
@@ -78,8 +81,10 @@ Load::~Load() {
       close(connection.fd);
     }
   }
-  if (epoll_ >= 0) {
-    close(epoll_);
+  for (const int fd : {epoll_, timer_}) {
+    if (fd >= 0) {
+      close(fd);
+    }
   }
 }
 
@@ -125,34 +130,62 @@ std::string Load::connect_all() {
     if (epoll_ctl(epoll_, EPOLL_CTL_ADD, connection.fd, &event) != 0) {
       return failure("epoll_ctl");
     }
+    free_.push_back(&connection);
   }
-  return "";
+  return options_.rate > 0 ? start_timer() : "";
+}
+
+std::string Load::start_timer() {
+  timer_ = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+  const int64_t every_ns = 1'000'000'000 / options_.rate;
+  const timespec every{every_ns / 1'000'000'000, every_ns % 1'000'000'000};
+  const itimerspec ticks{every, every};
+  epoll_event event{};
+  event.events = EPOLLIN;
+  event.data.u64 = kTimerEvent;
+  const bool ok = timer_ >= 0 && timerfd_settime(timer_, 0, &ticks, nullptr) == 0 &&
+                  epoll_ctl(epoll_, EPOLL_CTL_ADD, timer_, &event) == 0;
+  return ok ? "" : failure("the timer");
 }
 
 std::string Load::loop(Measured* measured) {
-  for (Connection& connection : connections_) {
-    if (std::string error = start_batch(&connection); !error.empty()) {
-      return error;
-    }
-  }
   std::array<epoll_event, 128> events{};
-  while (busy_ > 0) {
+  std::string error = start_batches();
+  while (error.empty() && (free_.size() < connections_.size() || (timer_ >= 0 && more_to_send()))) {
     const int ready = epoll_wait(epoll_, events.data(), events.size(), -1);
     if (ready < 0 && errno != EINTR) {
       return failure("epoll_wait");
     }
-    for (int at = 0; at < ready; ++at) {
-      Connection& connection = connections_[events[static_cast<size_t>(at)].data.u64];
-      std::string error = flush(&connection);
-      if (error.empty()) {
-        error = receive(&connection, measured);
-      }
-      if (!error.empty()) {
-        return error;
-      }
+    for (int at = 0; at < ready && error.empty(); ++at) {
+      error = handle(events[static_cast<size_t>(at)].data.u64, measured);
     }
   }
-  return "";
+  return error;
+}
+
+std::string Load::handle(uint64_t event, Measured* measured) {
+  if (event == kTimerEvent) {
+    uint64_t ticks = 0;
+    if (read(timer_, &ticks, sizeof ticks) < 0) {
+      return failure("the timer");
+    }
+    batches_due_ += ticks;
+    return start_batches();
+  }
+  const std::string error = flush(&connections_[event]);
+  return error.empty() ? receive(&connections_[event], measured) : error;
+}
+
+// On free connections, as far as the rate allows and the run is not to end.
+std::string Load::start_batches() {
+  std::string error;
+  while (error.empty() && !free_.empty() && (timer_ < 0 || batches_due_ > 0) && more_to_send()) {
+    batches_due_ -= timer_ < 0 ? 0 : 1;
+    Connection* const connection = free_.back();
+    free_.pop_back();
+    error = start_batch(connection);
+  }
+  return error;
 }
 
 bool Load::more_to_send() const {
@@ -176,6 +209,11 @@ void Load::append_command(Connection* connection) {
   if (options_.command == Command::kGet) {
     out->append("*2\r\n$3\r\nGET\r\n");
     append_bulk(out, name);
+  } else if (options_.command == Command::kScript) {
+    out->append("*4\r\n$4\r\nEVAL\r\n");
+    append_bulk(out, kScript);
+    append_bulk(out, "1");
+    append_bulk(out, "counter:" + std::string(name));  // not the keys that SET writes
   } else {
     out->append("*3\r\n$3\r\nSET\r\n");
     append_bulk(out, name);
@@ -191,15 +229,11 @@ void Load::append_wait(std::string* out) const {
   append_bulk(out, "0");
 }
 
-// Sends the next batch, or leaves the connection idle when the run is to end.
 std::string Load::start_batch(Connection* connection) {
   connection->out.clear();
   connection->sent = 0;
   connection->commands = 0;
   connection->seen = 0;
-  if (!more_to_send()) {
-    return "";
-  }
   const uint64_t left = options_.requests > 0 ? options_.requests - issued_ : options_.pipeline;
   while (connection->commands < std::min<uint64_t>(left, options_.pipeline)) {
     append_command(connection);
@@ -214,7 +248,6 @@ std::string Load::start_batch(Connection* connection) {
     append_wait(&connection->out);
     ++connection->due;
   }
-  ++busy_;
   connection->sent_at_ns = now_ns();
   return flush(connection);
 }
@@ -243,8 +276,8 @@ std::string Load::receive(Connection* connection, Measured* measured) {
     const std::string_view bytes(buffer_.data(), static_cast<size_t>(got));
     count(connection, connection->replies.feed(bytes), now_ns(), measured);
     if (connection->due == 0) {
-      --busy_;
-      if (std::string error = start_batch(connection); !error.empty()) {
+      free_.push_back(connection);
+      if (std::string error = start_batches(); !error.empty()) {
         return error;
       }
     }

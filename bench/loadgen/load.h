@@ -50,6 +50,9 @@ class Load {
 
   std::string connect_all();
   std::string loop(Measured* measured);
+  std::string handle(uint64_t event, Measured* measured);
+  std::string start_timer();
+  std::string start_batches();
   std::string start_batch(Connection* connection);
   std::string flush(Connection* connection);
   std::string receive(Connection* connection, Measured* measured);
@@ -68,10 +71,12 @@ class Load {
   std::vector<uint16_t> ports_by_slot_;  // empty: any port serves any key
   std::array<char, 32> key_{};
   std::vector<Connection> connections_;
+  std::vector<Connection*> free_;  // without a batch under way
   int epoll_ = -1;
+  int timer_ = -1;            // ticks at the rate, where there is one
+  uint64_t batches_due_ = 0;  // ticks for which no batch has left yet
   uint64_t issued_ = 0;
   uint64_t deadline_ns_ = 0;
-  size_t busy_ = 0;  // connections with a batch under way
 };
 
 }  // namespace kindred::bench

@@ -61,6 +61,17 @@ TEST(OptionsTest, ReadsWhatItIsGiven) {
   EXPECT_EQ(options.wait_replicas, 1u);
 }
 
+TEST(OptionsTest, ReadsARateOfScripts) {
+  Options options;
+  EXPECT_EQ(parse_options({"--ports", "1", "--seconds", "1", "--command", "script", "--rate", "50"},
+                          &options),
+            "");
+  EXPECT_EQ(options.command, Command::kScript);
+  EXPECT_EQ(options.rate, 50U);
+  EXPECT_EQ(parse_options({"--rate", "1000001"}, &options), "--rate 1000001 is not understood");
+  EXPECT_EQ(parse_options({"--command", "del"}, &options), "--command del is not understood");
+}
+
 TEST(OptionsTest, ReadsWhoHasWhichSlots) {
   Options options;
   ASSERT_EQ(

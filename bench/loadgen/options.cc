@@ -6,6 +6,8 @@
 namespace kindred::bench {
 namespace {
 
+constexpr uint32_t kRateMax = 1'000'000;
+
 template <typename Number>
 bool parse_number(std::string_view text, Number* number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), *number);
@@ -46,8 +48,8 @@ bool parse_slots(std::string_view text, std::vector<SlotOwner>* slots) {
 }
 
 bool parse_command(std::string_view text, Command* command) {
-  *command = text == "get" ? Command::kGet : Command::kSet;
-  return text == "get" || text == "set";
+  *command = text == "get" ? Command::kGet : text == "script" ? Command::kScript : Command::kSet;
+  return *command != Command::kSet || text == "set";
 }
 
 bool parse_one(std::string_view name, std::string_view value, Options* options) {
@@ -80,6 +82,9 @@ bool parse_one(std::string_view name, std::string_view value, Options* options) 
   }
   if (name == "--seconds") {
     return parse_number(value, &options->seconds);
+  }
+  if (name == "--rate") {
+    return parse_number(value, &options->rate) && options->rate <= kRateMax;
   }
   if (name == "--seed") {
     return parse_number(value, &options->prng_seed);
@@ -119,9 +124,10 @@ std::string parse_options(const std::vector<std::string_view>& arguments, Option
 
 std::string_view usage() {
   return "kindred-loadgen --ports P[,P...] (--requests N | --seconds S | --fill)\n"
-         "  [--command set|get] [--connections 50] [--pipeline 1] [--value-bytes 100]\n"
+         "  [--command set|get|script] [--connections 50] [--pipeline 1] [--value-bytes 100]\n"
          "  [--keys 100000] [--wait REPLICAS [--wait-each]] [--seed 1]\n"
          "  [--slots FIRST-LAST:PORT[,...]]  requests go to the port that has their key's slot\n"
+         "  [--rate N]  N batches a second at most, evenly spaced, each on a free connection\n"
          "A closed loop: each connection sends a batch and waits for its replies. Prints JSON.\n";
 }
 

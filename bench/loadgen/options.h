@@ -7,7 +7,7 @@
 
 namespace kindred::bench {
 
-enum class Command { kSet, kGet };
+enum class Command { kSet, kGet, kScript };  // kScript: an EVAL of one INCR
 
 struct SlotOwner {
   uint16_t first = 0;
@@ -31,6 +31,7 @@ struct Options {
   bool fill = false;           // SET each key once, in order, instead of random keys
   uint64_t requests = 0;       // ends after so many; 0: after seconds
   double seconds = 0;
+  uint32_t rate = 0;  // batches a second, of all connections together; 0: as fast as they go
   uint64_t prng_seed = 1;
 };
 
