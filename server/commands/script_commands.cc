@@ -83,6 +83,9 @@ bool ScriptRun::follows_select(Call& call) {
       chosen.database() == database_) {
     return false;
   }
+  if (!go_alone(call)) {
+    return true;
+  }
   database_ = chosen.database();
   const KeyRef first = chosen.key(key_names_.front());
   slot_ = first.slot;
@@ -105,7 +108,7 @@ bool ScriptRun::carry_out(Call& call) {
       return true;
     }
     has_sent_write_ = has_sent_write_ || spec->has(CommandFlag::kWrite);
-    return run_at_node(*spec);
+    return run_at_node(call, *spec);
   }
   if (publishes(*spec)) {
     return publish_later(call, *spec);
@@ -145,7 +148,7 @@ bool ScriptRun::has_keys(Call& call, const CommandSpec& spec,
     asked_.clear();
     give_up(kTooManyKeys);
     go_on(call);
-  } else {
+  } else if (session_.script_may_run(sequence_, /*uses_more_keys=*/true) || go_alone(call)) {
     command_ = &spec;
     read_keys(call);
   }
@@ -172,7 +175,7 @@ bool ScriptRun::run_on_keys(Call& call, const CommandSpec& spec) {
   if (status == ScriptSession::Status::kCannot || !keys_.missing().empty()) {
     // Of the versions of a key, say. The node knows nothing of what the script has written.
     if (spec.has(CommandFlag::kReadonly) && !keys_.has_written()) {
-      return run_at_node(spec);
+      return run_at_node(call, spec);
     }
     return give_up("a script on keys of one partition can't run '" + std::string(spec.name) + "'");
   }
@@ -190,7 +193,7 @@ bool ScriptRun::run_beside_keys(Call& call, const CommandSpec& spec) {
     return false;
   }
   if (!spec.needs_cluster || !has_effect(spec)) {
-    return run_at_node(spec);
+    return run_at_node(call, spec);
   }
   // It takes effect at once, so the script can't begin again.
   if (keys_.size() > 0) {
@@ -200,7 +203,10 @@ bool ScriptRun::run_beside_keys(Call& call, const CommandSpec& spec) {
   return false;
 }
 
-bool ScriptRun::run_at_node(const CommandSpec& spec) {
+bool ScriptRun::run_at_node(Call& call, const CommandSpec& spec) {
+  if (spec.needs_cluster && !go_alone(call)) {
+    return false;
+  }
   ScriptRunner& runner = *place_->runner;
   wait_ = Wait::kCommand;
   const auto status =
@@ -214,6 +220,9 @@ bool ScriptRun::run_at_node(const CommandSpec& spec) {
 
 /// Begins again, as nothing is written yet.
 void ScriptRun::run_apart(Call& call) {
+  if (!go_alone(call)) {
+    return;
+  }
   runs_apart_ = true;
   leave();
   if (is_of_queue_) {
@@ -226,6 +235,9 @@ void ScriptRun::run_apart(Call& call) {
 /// It may have to begin again, so nobody is told before all is written. False: it waits until those
 /// who listen are counted.
 bool ScriptRun::publish_later(Call& call, const CommandSpec& spec) {
+  if (!go_alone(call)) {
+    return false;
+  }
   const std::span<const std::string_view> args = place_->runner->arguments();
   publications_.push_back({&spec, std::vector<std::string>(args.begin(), args.end())});
   publication_bytes_ += Transaction::bytes_of(args);

@@ -83,10 +83,7 @@ void ScriptRun::leave() {
     end_busy(hub_);  // before its client's next command
     hub_.service().run_at_hubs(end_busy);
   }
-  if (place_ != nullptr) {
-    place_->runner->finish();
-    hub_.scripts().give_back(std::exchange(place_, nullptr));
-  }
+  give_place_back();
   if (const auto ticket = std::exchange(claim_, std::nullopt)) {
     hub_.service().announce({.kind = Question::Kind::kRelease, .number = *ticket});
   }
@@ -94,6 +91,13 @@ void ScriptRun::leave() {
   if (std::exchange(is_in_line_, false)) {
     hub_.script_claims().stop_waiting(line_token_);
     hub_.scripts().leave_line(line_, line_token_);
+  }
+}
+
+void ScriptRun::give_place_back() {
+  if (place_ != nullptr) {
+    place_->runner->finish();
+    hub_.scripts().give_back(std::exchange(place_, nullptr));
   }
 }
 
@@ -139,18 +143,17 @@ void ScriptRun::start(Call& call) {
     runs_apart_ =
         runs_apart_ || session_.key(name).partition != session_.key(key_names_.front()).partition;
   }
-  if (!runs_apart_ && !key_names_.empty()) {
-    line_ = session_.key(key_names_.front()).hash;
-    slot_ = session_.key(key_names_.front()).slot;
-    line_token_ = call.own_token();
-    is_in_line_ = true;
-    if (!hub_.scripts().enter_line(line_, line_token_, this)) {
-      wait_ = Wait::kLine;
-      call.note_waits();
-      return;
-    }
+  if (runs_apart_ || key_names_.empty()) {
+    return begin_in_turn(call);
   }
-  begin_in_turn(call);
+  if (session_.let_others_follow(sequence_, request_, sizeof(*this))) {
+    copy_arguments();
+  }
+  const KeyRef first = session_.key(key_names_.front());
+  line_ = first.hash;
+  slot_ = first.slot;
+  line_token_ = call.own_token();
+  enter_line(call);
 }
 
 void ScriptRun::start_in_queue(Call& call, uint8_t database, uint64_t now_ms) {
@@ -201,7 +204,7 @@ void ScriptRun::begin(Call& call) {
   }
   if (is_in_line_) {
     hub_.scripts().end_long_waits(line_);
-    sharers_max_ = hub_.scripts().line(line_).size() - 1;
+    count_sharers();
   }
   // What it did before had no effect. Ends that it gives to keys begin now.
   began_ms_ = call.service().cluster_now_ms();
@@ -365,6 +368,9 @@ bool ScriptRun::is_abandoned(Call& call) {
     return session_.killed();
   }
   const uint64_t now_us = call.service().mono_us();
+  if (!session_.is_closed() && now_us - began_us_ <= kFarewellUs) {
+    return false;  // its client may only have said that it sends no more
+  }
   gone_us_ = gone_us_ == 0 ? now_us : gone_us_;
   return now_us - gone_us_ > kFarewellUs;
 }
@@ -427,6 +433,10 @@ void ScriptRun::end_script(Call& call) {
 
 void ScriptRun::write(Call& call) {
   wait_ = Wait::kWrite;
+  session_.note_script_writes(sequence_, keys_.size() > 1);
+  if (publications_.empty()) {
+    give_place_back();  // there are fewer places than scripts that wait for their writes
+  }
   Operation request = keys_.draft().transaction(claim_.has_value());
   written_key_ = request.key.key;
   request.key.key = written_key_;
@@ -436,7 +446,7 @@ void ScriptRun::write(Call& call) {
   missing_ = 1;
   is_asking_ = true;
   has_sent_write_ = true;
-  call.ask(request, 0);
+  call.ask(request, 0, is_last_write_);
   is_asking_ = false;
   if (missing_ == 0) {
     written(call, asked_.front().outcome);
@@ -444,6 +454,8 @@ void ScriptRun::write(Call& call) {
 }
 
 void ScriptRun::written(Call& call, Outcome& outcome) {
+  session_.note_script_runs(sequence_);  // again, unless it ends here
+  is_last_write_ = session_.is_last_write(call.own_token());
   // What is too much for all of them may be little enough for each.
   const bool is_too_much = outcome.code == OutcomeCode::kOk ? !outcome.applied && outcome.has_value
                                                             : outcome.code == OutcomeCode::kTooLong;
@@ -528,11 +540,10 @@ void ScriptRun::operation_done(Call& call, uint32_t part, Outcome& outcome) {
 
 void ScriptRun::number_done(Call& call, uint64_t number) {
   if (wait_ == Wait::kLine) {
-    if (hub_.scripts().has_turn(line_, line_token_)) {
-      begin_in_turn(call);
-    } else {
-      is_in_line_ = false;
-      call.error("TRYAGAIN another script uses the key for long, nothing was applied");
+    take_turn(call);
+  } else if (wait_ == Wait::kAlone) {
+    if (admit(call)) {
+      enter_line(call);
     }
   } else if (wait_ == Wait::kShared) {
     if (!call.failed(shared_failure_)) {

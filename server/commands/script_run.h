@@ -42,7 +42,7 @@ class ScriptRun final : public Task, private RunningScript {
   Transaction::Drafted take_drafted();
 
   void start(Call& call) override;
-  bool holds_arguments() const override { return true; }
+  bool holds_arguments() const override { return own_request_.empty(); }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
   void scan_done(Call& call, ScanPage& page) override;
   void number_done(Call& call, uint64_t number) override;
@@ -57,6 +57,7 @@ class ScriptRun final : public Task, private RunningScript {
 
   enum class Wait : uint8_t {
     kLine,     // for the scripts before it that begin with the same key
+    kAlone,    // for the commands before it on its connection
     kShared,   // one of these has done it with its own: for its turn to reply
     kWorkers,  // for scripts of other workers that write its first key
     kClaim,    // of another script
@@ -91,7 +92,7 @@ class ScriptRun final : public Task, private RunningScript {
   bool has_keys(Call& call, const CommandSpec& spec, std::span<const std::string_view> names);
   bool run_on_keys(Call& call, const CommandSpec& spec);
   bool run_beside_keys(Call& call, const CommandSpec& spec);
-  bool run_at_node(const CommandSpec& spec);
+  bool run_at_node(Call& call, const CommandSpec& spec);
   void run_apart(Call& call);
   bool publish_later(Call& call, const CommandSpec& spec);
   void take_count(Call& call, uint64_t receivers);
@@ -108,8 +109,20 @@ class ScriptRun final : public Task, private RunningScript {
   void fail(Call& call, std::string_view error);
   void fail(Call& call, const Outcome& outcome);
   void leave();
+  void give_place_back();
+
+  // script_order.cc
+  void copy_arguments();
+  void enter_line(Call& call);
+  void take_turn(Call& call);
+  bool go_alone(Call& call);
+  void step_aside(Call& call);
+  void defer();
+  bool is_held_back() const;
+  bool admit(Call& call);
 
   // script_sharing.cc
+  void count_sharers();
   void run_sharers();
   bool may_share(const ScriptRun& first) const;
   bool run_with(ScriptRun& first);
@@ -130,6 +143,8 @@ class ScriptRun final : public Task, private RunningScript {
   std::span<const std::string_view> request_;
   std::span<const std::string_view> key_names_;
   std::span<const std::string_view> args_;
+  std::vector<std::string> own_arguments_;     // what these are views of, if not of the input
+  std::vector<std::string_view> own_request_;  // of own_arguments_
   bool reads_only_;
   bool is_ro_command_;
   bool is_of_queue_;
@@ -142,6 +157,8 @@ class ScriptRun final : public Task, private RunningScript {
   bool runs_apart_ = false;  // command after command
   bool reads_quorum_;        // else one copy, as the transaction will tell whether that was right
   bool has_sent_write_ = false;
+  bool is_last_write_ = true;  // no later command of its connection has written
+  bool is_deferred_ = false;   // behind its connection's earlier commands
   bool is_killed_ = false;
   bool has_given_up_ = false;
   bool is_busy_ = false;  // see WorkerScripts::Busy

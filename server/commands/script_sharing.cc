@@ -9,7 +9,17 @@
 
 namespace kindred {
 
-/// Only those that waited before the keys were read, and the time was taken.
+/// Before the keys are read, and the time is taken: only those may share that wait by now, and
+/// behind no earlier command of their own, whose write the read would miss.
+void ScriptRun::count_sharers() {
+  const auto& line = hub_.scripts().line(line_);
+  const auto end = std::find_if(line.begin() + 1, line.end(), [](const auto& waiting) {
+    const auto& next = static_cast<const ScriptRun&>(*waiting.script);
+    return !next.session_.script_may_run(next.sequence_, /*uses_more_keys=*/false);
+  });
+  sharers_max_ = static_cast<size_t>(end - line.begin()) - 1;
+}
+
 void ScriptRun::run_sharers() {
   if (!is_in_line_ || sharers_max_ == 0 || !shares_ || session_.tracker() != nullptr) {
     return;
@@ -23,10 +33,7 @@ void ScriptRun::run_sharers() {
     }
     const size_t steps = keys_.draft().steps().size();
     next.is_sharer_ = next.run_with(*this);
-    if (next.place_ != nullptr) {
-      next.place_->runner->finish();
-      hub_.scripts().give_back(std::exchange(next.place_, nullptr));
-    }
+    next.give_place_back();
     if (!next.is_sharer_) {
       return keys_.draft().cut_off(steps);  // it runs again when its turn has come
     }
@@ -35,8 +42,9 @@ void ScriptRun::run_sharers() {
 
 /// A client that tracks keys may ask not to hear of its own writes, so these must be its own.
 bool ScriptRun::may_share(const ScriptRun& first) const {
-  return !is_killed_ && !session_.killed() && session_.tracker() == nullptr &&
+  return !is_killed_ && !is_held_back() && !session_.killed() && session_.tracker() == nullptr &&
          database_ == first.database_ && reads_only_ == first.reads_only_ &&
+         session_.script_may_run(sequence_, first.keys_.size() > 1) &&
          std::ranges::all_of(key_names_,
                              [&](std::string_view name) { return first.keys_.knows(name); });
 }

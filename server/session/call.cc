@@ -211,13 +211,13 @@ bool Call::must_be_alone(size_t bytes) {
   return stalled_;
 }
 
-void Call::ask(const Operation& operation, uint32_t part) {
+void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
   if (session_.transaction().runs_at_once()) {
     ask_at_once(operation, part);
     return;
   }
   session_.conflicts_.add(hub().access_of(operation), KeyConflicts::bucket_of(operation.key.hash));
-  if (is_write(operation.kind)) {
+  if (is_write(operation.kind) && is_last_write) {
     session_.note_write(operation.key, parts(part));
   }
   send(operation, part);

@@ -91,7 +91,8 @@ class Call {
     return !session_.conflicts_.blocked(hub().access_of(operation),
                                         KeyConflicts::bucket_of(operation.key.hash));
   }
-  void ask(const Operation& operation, uint32_t part);
+  /// `is_last_write`: if it writes, WAIT is about it.
+  void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
   /// Of a question of this command. Its part lies in the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }
   void release_key(Access access, uint8_t bucket) { session_.conflicts_.remove(access, bucket); }

@@ -76,6 +76,9 @@ void SessionHub::close(SessionId id) {
   session->drop_output();
   session->tell_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
   await_time(*session, 0);
+  if (session->script_bytes_ != 0) {
+    session->wake_held_script();
+  }
   if (session->transaction_.running()) {
     note_stall_ended(*session);
   }
@@ -358,6 +361,7 @@ void SessionHub::refresh() {
     return;
   }
   const auto before = std::exchange(cluster_, std::move(cluster));
+  ++document_changes_;
   contexts_.reset();
   if (cluster_ != nullptr) {
     contexts_.emplace(cluster_->cluster_id, cluster_->tag_keys);

@@ -148,6 +148,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   NodeService& service() { return *service_; }
   /// As of the last refresh(); null before the node is in a cluster.
   const ClusterDocument* cluster() const { return cluster_.get(); }
+  /// How often refresh() has found another one.
+  uint64_t document_changes() const { return document_changes_; }
   /// Which partition a key is of, by the document as this hub knows it.
   const KeyPartitions& partitions() const { return layout().partitions(); }
   const KeyLayout& layout() const { return router_.layout(); }
@@ -289,6 +291,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::vector<SessionId> resuming_;
 
   std::shared_ptr<const ClusterDocument> cluster_;
+  uint64_t document_changes_ = 0;
   KeyRouter router_{*this};
   bool has_keys_without_registers_ = false;
   uint64_t now_ms_ = 0;

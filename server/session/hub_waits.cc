@@ -79,6 +79,11 @@ bool SessionHub::end_wait_of(uint64_t client_id, WaitEnd end) {
 
 void SessionHub::start_stop() {
   is_stopping_ = true;
+  for (const SessionId id : paused_) {
+    if (Session* session = find(id)) {
+      note_stall_ended(*session);  // scripts that it holds are refused
+    }
+  }
   tell_waiters([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kStopping); });
 }
 

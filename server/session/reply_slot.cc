@@ -41,6 +41,7 @@ void ReplySlot::reset() {
   ready = false;
   suppressed = false;
   holds_key = false;
+  reach.kind = Reach::Kind::kUnknown;
 }
 
 uint32_t ReplySlots::push() {

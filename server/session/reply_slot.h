@@ -9,6 +9,7 @@
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
 #include "server/session/key_conflicts.h"
+#include "server/session/reach.h"
 
 namespace kindred {
 
@@ -42,6 +43,8 @@ struct ReplySlot {
   bool holds_key = false;            // counted in KeyConflicts under access and bucket
   Access access = Access::kPlain;
   uint8_t bucket = 0;
+  uint32_t script_bytes = 0;  // that a script holds which others may follow
+  Reach reach;
   uint64_t started_us = 0;
   std::string shown;  // the arguments as SLOWLOG shows them, while the command waits
   std::string key;    // where the renderer needs it (contexts are bound to their key)
@@ -65,6 +68,7 @@ class ReplySlots {
   void pop();
   /// `sequence` or its low bits as a token carries them.
   ReplySlot& at(uint32_t sequence) { return slots_[sequence & (slots_.size() - 1)]; }
+  const ReplySlot& at(uint32_t sequence) const { return slots_[sequence & (slots_.size() - 1)]; }
   /// The whole sequence number of a slot in use, from its low bits.
   uint32_t sequence_of(uint32_t low_bits) const;
   bool in_use(uint32_t sequence) const { return sequence - head_ < size(); }

@@ -63,7 +63,7 @@ bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_v
       return std::any_of(args.begin() + std::min<std::ptrdiff_t>(3, std::ssize(args)), args.end(),
                          [](std::string_view word) { return equals_ignoring_case(word, "get"); });
     default:
-      return spec.has(CommandFlag::kReadonly);
+      return spec.has(CommandFlag::kReadonly) || runs_script(spec);
   }
 }
 
@@ -143,6 +143,12 @@ void Session::process() {
     return;
   }
   hub_.refresh();
+  if (document_changes_ != hub_.document_changes()) [[unlikely]] {
+    forget_places();
+  }
+  if (script_bytes_ != 0) [[unlikely]] {
+    wake_held_script();  // a pause may have ended
+  }
   info_.last_active_ms = hub_.now_ms();
   const auto begin = std::chrono::steady_clock::now();
   stalled_ = !run();
@@ -199,7 +205,8 @@ bool Session::is_held_up() {
     return false;
   }
   const ReplySlot& last = slots_.at(slots_.head() + slots_.size() - 1);
-  return last.task != nullptr && last.spec->waits_for_all && has_effect(*last.spec);
+  return last.task != nullptr && last.spec->waits_for_all && has_effect(*last.spec) &&
+         !last.reach.is_script();
 }
 
 /// Parses what has been read. False: nothing more for now.
@@ -288,6 +295,12 @@ bool Session::execute_next() {
     hub_.wait_for_pause_end(*this);
     return false;
   }
+  const bool meets_script =
+      script_bytes_ != 0 || (spec != nullptr && spec->waits_for_all && runs_script(*spec) &&
+                             !slots_.empty() && !transaction_.queueing());
+  if (meets_script && !may_begin(parsed, args)) [[unlikely]] {
+    return false;
+  }
   if (!refuse(spec, args)) {
     if (transaction_.queueing() && !breaks_queue(spec->id)) {
       queue(*spec, args);
@@ -322,7 +335,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   } else if (!hub_.ready() && spec->needs_cluster) {
     reject(spec, "LOADING Kindred is founding or joining a cluster");
   } else if (hub_.is_stopping() && (spec->needs_cluster || spec->id == CommandId::kExec)) {
-    reject(spec, "TRYAGAIN the node is stopping, nothing was applied");
+    reject(spec, error_text::kStopping);
   } else {
     return false;
   }
@@ -372,7 +385,8 @@ void Session::queue(const CommandSpec& spec, std::span<const std::string_view> a
 /// False: something in flight is in the way, nothing was done.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
-  if (spec.waits_for_all && !slots_.empty()) {
+  // Of a script that is of no queue, may_begin() has decided.
+  if (spec.waits_for_all && !slots_.empty() && (!runs_script(spec) || transaction_.running())) {
     return false;
   }
   if (!has_room_for_answer(spec, args)) {
@@ -386,6 +400,9 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   const bool was_monitored = hub_.is_monitored() && !spec.has(CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
   slots_.at(sequence).started_us = hub_.service().mono_us();
+  if (key != nullptr) {
+    slots_.at(sequence).reach = reach_of(spec, *key);
+  }
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
@@ -561,7 +578,7 @@ void Session::shrink_idle() {
 size_t Session::memory_bytes() const {
   return sizeof(*this) + parser_.capacity_bytes() + waiting_input_.capacity_bytes() +
          writer_.buffer().capacity_bytes() + large_replies_.held_bytes() + early_bytes_ +
-         pushed_.capacity_bytes() + undelivered_bytes_ + slots_.capacity_bytes() +
+         pushed_.capacity_bytes() + undelivered_bytes_ + slots_.capacity_bytes() + script_bytes_ +
          batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
          listened().memory_bytes() +

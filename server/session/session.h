@@ -193,12 +193,32 @@ class Session {
     last_written_database_ = key.database;
     last_written_dot_ = dot;
   }
+  bool is_last_write(ClientToken token) const { return last_write_ == TokenParts::unpack(token); }
   void forget_last_write() {
     newly_written_key_ = {};
     last_written_key_.clear();
     last_write_.reset();
     last_written_dot_ = Dot{};
   }
+
+  // A script among the other commands of its connection; `sequence` is its own.
+  bool is_first(uint32_t sequence) const { return sequence == slots_.head(); }
+  /// As it starts. True: later commands may begin before it ends, so it must copy `args`, and tell
+  /// by the following calls what it does. `own_bytes`: the memory that it takes beside them.
+  [[nodiscard]] bool let_others_follow(uint32_t sequence, std::span<const std::string_view> args,
+                                       size_t own_bytes);
+  /// Whether no earlier command is in its way, on the keys that it names, or on any of their
+  /// partition.
+  [[nodiscard]] bool script_may_run(uint32_t sequence, bool uses_more_keys) const;
+  void note_script_runs(uint32_t sequence);
+  void note_script_writes(uint32_t sequence, bool uses_more_keys);
+  /// True: it is the first, and no later command begins until it ends.
+  [[nodiscard]] bool let_script_go_alone(uint32_t sequence);
+  /// It is answered by number_done() once it is the first, and clients are not paused.
+  void hold_script(uint32_t sequence) {
+    slots_.at(sequence).reach.kind = Reach::Kind::kAwaitsAlone;
+  }
+
   /// The command under way waits for keys, and is told what happens until it has replied. (Its task
   /// owns the waiter.)
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
@@ -275,6 +295,19 @@ class Session {
   bool run();
   bool arguments_are_held();
   bool is_held_up();
+  /// Of a command that is no script.
+  static Reach reach_of(const CommandSpec& spec, const KeyRef& first_key) {
+    const bool has_one_key = !spec.waits_for_all && spec.keys.first == spec.keys.last &&
+                             !spec.keys.flags.has(KeyFlag::kNotKey);
+    return {has_one_key ? Reach::Kind::kOneKey : Reach::Kind::kUnknown, false, first_key.partition,
+            first_key.hash};
+  }
+  Reach reach_of_script(const CommandSpec& spec, std::span<const std::string_view> args) const;
+  bool may_overlap_earlier(uint32_t sequence, const Reach& reach) const;
+  bool may_begin(const ParsedRequest& parsed, std::span<const std::string_view> args) const;
+  bool lets_scripts_overlap() const;
+  void wake_held_script();
+  void forget_places();
   bool run_transaction();
   void end_transaction();
   bool must_finish();
@@ -364,7 +397,9 @@ class Session {
   ClientMemory::Share counted_;  // in the hubs' sum
   ReplySlots slots_;
   KeyConflicts conflicts_;
-  uint32_t asked_ = 0;  // questions to the service not yet answered
+  size_t script_bytes_ = 0;        // of all slots; 0: no script is under way that others may follow
+  uint64_t document_changes_ = 0;  // the hub's count that the slots' Reach goes by
+  uint32_t asked_ = 0;             // questions to the service not yet answered
   Waiter* waiter_ = nullptr;
   uint64_t awaits_ms_ = 0;  // SessionHub::await_time()
 

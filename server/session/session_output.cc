@@ -63,11 +63,15 @@ void Session::flush_ready() {
       keep_last_written_key();  // the task may own it
       end_waiter();
       reads_on_ = false;
+      script_bytes_ -= std::exchange(slots_.at(slots_.head()).script_bytes, 0);
     }
     const std::string_view early = slots_.at(slots_.head()).early.view();
     early_bytes_ -= early.size();
     writer_.raw(early);
     slots_.pop();
+  }
+  if (script_bytes_ != 0) [[unlikely]] {
+    wake_held_script();
   }
   flush_pushed();
   check_output_limit();

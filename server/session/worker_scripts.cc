@@ -1,11 +1,21 @@
 #include "server/session/worker_scripts.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/session/hub.h"
 #include "server/session/script_session.h"
+#include "server/session/token.h"
 
 namespace kindred {
+
+namespace {
+
+bool are_of_one_client(ClientToken a, ClientToken b) {
+  return TokenParts::unpack(a).session == TokenParts::unpack(b).session;
+}
+
+}  // namespace
 
 WorkerScripts::WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store,
                              std::shared_ptr<LibraryStore> libraries, ScriptEngine::Log log)
@@ -58,9 +68,13 @@ void WorkerScripts::end_long_waits(uint64_t key_hash) {
   constexpr uint64_t kWaitUsMax = 5'000'000;
   std::deque<Waiting>& line = lines_.at(key_hash);
   const uint64_t now_us = hub_.service().mono_us();
-  while (line.size() > 1 && now_us - line[1].since_us > kWaitUsMax) {
-    hub_.answer_next_turn(line[1].token);
-    line.erase(line.begin() + 1);
+  for (auto next = line.begin() + 1; next != line.end() && now_us - next->since_us > kWaitUsMax;) {
+    if (are_of_one_client(next->token, line.front().token)) {
+      ++next;  // it would wait as long if it had not been read yet
+    } else {
+      hub_.answer_next_turn(next->token);
+      next = line.erase(next);
+    }
   }
 }
 
@@ -71,10 +85,18 @@ void WorkerScripts::leave_line(uint64_t key_hash, ClientToken token) {
   }
   std::deque<Waiting>& line = found->second;
   const bool had_turn = line.front().token == token;
-  std::erase_if(line, [&](const Waiting& one) { return one.token == token; });
+  if (const auto own = std::ranges::find(line, token, &Waiting::token); own != line.end()) {
+    line.erase(own);
+  }
   if (line.empty()) {
     lines_.erase(found);
   } else if (had_turn) {
+    // Clients take turns, however many scripts each has sent.
+    const auto same_client = std::ranges::stable_partition(
+        line, [token](const Waiting& one) { return !are_of_one_client(one.token, token); });
+    for (Waiting& one : same_client) {
+      one.since_us = hub_.service().mono_us();
+    }
     hub_.answer_next_turn(line.front().token);
   }
 }

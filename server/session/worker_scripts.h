@@ -71,10 +71,15 @@ class WorkerScripts {
   };
   /// Of one who is in it. The first has its turn.
   const std::deque<Waiting>& line(uint64_t key_hash) const { return lines_.at(key_hash); }
+  size_t line_length(uint64_t key_hash) const {
+    const auto found = lines_.find(key_hash);
+    return found == lines_.end() ? 0 : found->second.size();
+  }
   [[nodiscard]] bool has_turn(uint64_t key_hash, ClientToken token) const;
   /// Those who have waited for long leave the line, and are answered. Called by who has the turn.
   void end_long_waits(uint64_t key_hash);
-  /// Of one that has, or awaits, its turn. Does nothing for one that has left.
+  /// Of one that has, or awaits, its turn. Does nothing for one that has left. After its turn, the
+  /// scripts that its client has sent behind it go to the end of the line.
   void leave_line(uint64_t key_hash, ClientToken token);
 
   /// Whether a script has written, so that it will most likely do so again. `id`: its sha, or what

@@ -25,10 +25,14 @@ def read_reply(stream):
 
 
 class SideBySide(contextlib.ExitStack):
-    """Of a node of its own, with RESP2 or RESP3."""
+    """With RESP2 or RESP3. `cluster`: one that is not started yet, whose first node is asked."""
+
+    def __init__(self, cluster=None):
+        super().__init__()
+        self.cluster = cluster or Cluster(1)
 
     def __enter__(self):
-        cluster = self.enter_context(Cluster(1))
+        cluster = self.enter_context(self.cluster)
         port = free_port()
         oracle = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1",
                                    "--save", ""], cluster.nodes[0].folder / "redis")
@@ -44,6 +48,10 @@ class SideBySide(contextlib.ExitStack):
 
     def ask(self, words):
         """[the node's reply, that of redis-server]"""
+        return self.ask_all([words])[0]
+
+    def ask_all(self, commands):
+        """The same for each command of a pipeline."""
         for connection in self.connections:
-            connection.sendall(encoded(words))
-        return [read_reply(stream) for stream in self.streams]
+            connection.sendall(b"".join(map(encoded, commands)))
+        return [[read_reply(stream) for stream in self.streams] for _ in commands]

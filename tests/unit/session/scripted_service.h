@@ -136,7 +136,11 @@ class ScriptedService final : public NodeService {
   bool has_older_members() override { return false; }
   const std::vector<std::string>& spread_messages() const { return spread_; }
   void shut_down() override {}
-  std::shared_ptr<const ClusterDocument> cluster() override { return inner_.cluster(); }
+  std::shared_ptr<const ClusterDocument> cluster() override {
+    return renewed_ != nullptr ? renewed_ : inner_.cluster();
+  }
+  /// From now on the cluster's document is another one, which says the same.
+  void renew_document() { renewed_ = std::make_shared<ClusterDocument>(*cluster()); }
   NodeId self() override { return inner_.self(); }
   std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
@@ -149,6 +153,7 @@ class ScriptedService final : public NodeService {
 
  private:
   ServiceClient& client_;
+  std::shared_ptr<const ClusterDocument> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;

@@ -1,0 +1,92 @@
+// How a script keeps its place among the commands of its connection, and among the scripts that
+// begin with the same key (docs/design/scripts.md).
+#include <utility>
+
+#include "protocol/command/errors.h"
+#include "server/commands/script_run.h"
+
+namespace kindred {
+
+/// The session goes on to parse other commands, in the memory that these were received into.
+void ScriptRun::copy_arguments() {
+  own_arguments_.assign(request_.begin(), request_.end());
+  own_request_.assign(own_arguments_.begin(), own_arguments_.end());
+  request_ = own_request_;
+  args_ = request_.last(args_.size());
+  key_names_ = request_.first(request_.size() - args_.size()).last(key_names_.size());
+}
+
+void ScriptRun::enter_line(Call& call) {
+  is_in_line_ = true;
+  if (hub_.scripts().enter_line(line_, line_token_, this)) {
+    return begin_in_turn(call);
+  }
+  wait_ = Wait::kLine;
+  call.note_waits();
+  if (!session_.is_first(sequence_)) {
+    defer();
+  }
+}
+
+void ScriptRun::take_turn(Call& call) {
+  if (!hub_.scripts().has_turn(line_, line_token_)) {
+    is_in_line_ = false;
+    return call.error("TRYAGAIN another script uses the key for long, nothing was applied");
+  }
+  if (admit(call) &&
+      (session_.script_may_run(sequence_, /*uses_more_keys=*/false) || go_alone(call))) {
+    begin_in_turn(call);
+  }
+}
+
+/// Before it does anything but use keys of its partition. False: it has stepped aside, as commands
+/// before it are not answered yet.
+bool ScriptRun::go_alone(Call& call) {
+  const bool is_alone = session_.let_script_go_alone(sequence_);
+  if (!is_alone) {
+    step_aside(call);
+  }
+  return is_alone;
+}
+
+/// It gives up its run, which had no effect, and begins again as its connection's first command.
+/// It holds nothing meanwhile, so no other client waits with it.
+void ScriptRun::step_aside(Call& call) {
+  leave();
+  defer();
+  session_.hold_script(sequence_);
+  wait_ = Wait::kAlone;
+  call.note_waits();
+}
+
+/// It counts as not read yet: it is not slow, and not to be killed.
+void ScriptRun::defer() {
+  is_deferred_ = true;
+  hub_.scripts().note_ended(this);
+}
+
+/// Whether its session would not begin it now.
+bool ScriptRun::is_held_back() const {
+  return is_deferred_ && (session_.is_closed() || hub_.is_stopping() || hub_.is_paused());
+}
+
+/// Ends defer(). False: it has failed, or waits for the end of CLIENT PAUSE.
+bool ScriptRun::admit(Call& call) {
+  if (!is_held_back()) {
+    if (std::exchange(is_deferred_, false)) {
+      began_us_ = call.service().mono_us();
+      hub_.scripts().note_running(this);
+    }
+    return true;
+  }
+  if (session_.is_closed()) {
+    fail(call, "ERR the script's client is gone");
+  } else if (hub_.is_stopping()) {
+    fail(call, error_text::kStopping);
+  } else {
+    step_aside(call);
+  }
+  return false;
+}
+
+}  // namespace kindred
