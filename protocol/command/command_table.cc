@@ -56,7 +56,7 @@ uint64_t hash_of(const NameKey& key) {
   return key.head * kHeadFactor + key.tail * kTailFactor;
 }
 
-// Open addressing; at least three of four slots are free.
+// Open addressing; at least seven of eight slots are free.
 class CommandIndex {
  public:
   CommandIndex() {
@@ -65,7 +65,7 @@ class CommandIndex {
         commands_.push_back(&spec);
       }
     }
-    const size_t slots = std::bit_ceil(4 * commands_.size());
+    const size_t slots = std::bit_ceil(8 * commands_.size());
     slots_.resize(slots);
     shift_ = 64 - std::countr_zero(slots);
     for (const CommandSpec* spec : commands_) {

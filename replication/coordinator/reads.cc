@@ -170,8 +170,25 @@ void Reads::ask_others(Op& op, Now now) {
   if (hedge_at_us < op.deadline_us) {
     parts_.requests.wake_at(op, hedge_at_us);
   }
-  ask_enough(op);
-  judge(op, now);
+  if (!ask_first_primaries(op)) [[unlikely]] {
+    ask_enough(op);
+    judge(op, now);
+  }
+}
+
+/// The usual case: this copy and the first others that are up make the quorum. False: they don't,
+/// and nobody was asked.
+bool Reads::ask_first_primaries(Op& op) {
+  const size_t needed = std::max(op.read.rule.needed, op.read.rule.primary);
+  const auto others = core_.others_up(op.key.partition());
+  if (!op.read.asked.empty() || op.home != 0 || op.kind == OpKind::kExplain ||
+      !core_.silent.empty() || others.size() + 1 < needed) {
+    return false;
+  }
+  for (size_t i = 0; i + 1 < needed; ++i) {
+    ask(op, op.read.asked.emplace_back(Asked{.node = others[i]}));
+  }
+  return true;
 }
 
 /// False where the node has been asked before.
@@ -229,14 +246,6 @@ bool Reads::ask_fallback(Op& op) {
 void Reads::ask_enough(Op& op) {
   const QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
-  const auto others = core_.others_up(op.key.partition());
-  if (op.read.asked.empty() && op.home == 0 && op.kind != OpKind::kExplain &&
-      core_.silent.empty() && others.size() + 1 >= needed) [[likely]] {
-    for (size_t i = 0; i + 1 < needed; ++i) {
-      ask(op, op.read.asked.emplace_back(Asked{.node = others[i]}));
-    }
-    return;
-  }
   while (may_count(op) < needed &&
          (ask_next(op) || (!rule.is_strict && op.kind != OpKind::kExplain && ask_fallback(op)))) {
   }

@@ -54,6 +54,7 @@ class Reads {
   bool ask_next(Op& op);
   bool ask_fallback(Op& op);
   void ask(Op& op, Asked& asked);
+  bool ask_first_primaries(Op& op);
   void ask_enough(Op& op);
   void hedge(Op& op, Now now);
   static Outstanding may_still_answer(const Op& op);
