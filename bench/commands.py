@@ -14,7 +14,8 @@ SCRIPT = "return redis.call('INCR', KEYS[1])"
 # What is measured, what beside, and the least ratio that is wanted.
 RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP SPOP ZPOPMIN".split()),
           ("LRANGE_100", "redis's", 0.5), ("script, 1 key", "INCR, 1 key", 1 / 1.5),
-          ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5)]
+          ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5), ("script, 1 pipeline", "INCR, 1 pipeline", 1 / 1.5),
+          ("INCR, 1 key", "SET", 1.0), ("INCR, 100000 keys", "SET", 0.7)]
 SCRIPTS_A_SECOND = 1000
 P99_GROWTH_MAX = 1.5
 P99_SECONDS = 3
@@ -46,9 +47,10 @@ def measure(port, redis_port, load):
     rates = redis_benchmark(port, *load, "-r", 1_000_000, "-t", "lpush,rpush,lpop,rpop,sadd,spop,zadd,zpopmin")
     rates |= redis_benchmark(port, *load, "-r", 100_000, "-t", "set,lpush,rpush,sadd,hset,zadd,lrange_100")
     rates["redis's"] = redis_benchmark(redis_port, *load, "-t", "lrange_100")["LRANGE_100"]
-    for keys, name in ((1, "1 key"), (100_000, "100000 keys")):
-        rates[f"INCR, {name}"] = redis_benchmark(port, *load, "-r", keys, "INCR", "a:__rand_int__")["INCR"]
-        rates[f"script, {name}"] = redis_benchmark(port, *load, "-r", keys, "EVAL", SCRIPT, 1, "b:__rand_int__")["EVAL"]
+    for name, options in (("1 key", ["-r", 1]), ("100000 keys", ["-r", 100_000]),
+                          ("1 pipeline", ["-r", 100_000, "-c", 1, "-P", 64])):
+        rates[f"INCR, {name}"] = redis_benchmark(port, *load, *options, "INCR", "a:__rand_int__")["INCR"]
+        rates[f"script, {name}"] = redis_benchmark(port, *load, *options, "EVAL", SCRIPT, 1, "b:__rand_int__")["EVAL"]
     return rates | {f"p99 of {name}": p99_growth(port, options) for name, options in OTHERS.items()}
 
 
