@@ -101,19 +101,6 @@ void ScriptRun::give_place_back() {
   }
 }
 
-void ScriptRun::let_other_workers_go() {
-  if (!std::exchange(is_among_workers_, false)) {
-    return;
-  }
-  if (const auto next = hub_.script_turns().leave(line_, {&hub_, line_token_})) {
-    hub_.service().run_at_hubs([next = *next](SessionHub& hub) {
-      if (&hub == next.hub) {
-        hub.answer_next_turn(next.token);
-      }
-    });
-  }
-}
-
 void ScriptRun::kill() {
   is_killed_ = true;
   if (place_ != nullptr) {
@@ -166,30 +153,6 @@ void ScriptRun::start_in_queue(Call& call, uint8_t database, uint64_t now_ms) {
 
 Transaction::Drafted ScriptRun::take_drafted() {
   return {std::string(result_.view()), {}, std::move(publications_), publication_bytes_};
-}
-
-void ScriptRun::begin_in_turn(Call& call) {
-  // One that reads a single copy is expected to write, and is at its first try.
-  if (is_in_line_ && !reads_quorum_ && !std::exchange(is_among_workers_, true) &&
-      !hub_.script_turns().enter(line_, {&hub_, line_token_})) {
-    wait_ = Wait::kWorkers;
-    call.note_waits();
-    return;
-  }
-  const ScriptClaims::Ticket ticket = claim_.value_or(ScriptClaims::last_ticket(slot_));
-  if (is_in_line_ && !reads_only_ &&
-      hub_.script_claims().waits(ticket, line_token_, call.service().mono_ms())) {
-    wait_ = Wait::kClaim;
-    call.note_waits();
-  } else {
-    begin(call);
-  }
-}
-
-void ScriptRun::claim_slot() {
-  const SlotIndex slot = is_in_line_ ? slot_ : keys_.first_key().slot;  // where its like wait
-  claim_ = claim_.value_or(ScriptClaims::ticket(slot, began_ms_, hub_.random()));
-  hub_.service().announce({.kind = Question::Kind::kClaim, .number = *claim_});
 }
 
 /// The first time, and whenever its keys have changed.

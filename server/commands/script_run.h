@@ -75,9 +75,6 @@ class ScriptRun final : public Task, private RunningScript {
   bool has_written() const override;
   void kill() override;
 
-  void begin_in_turn(Call& call);
-  void let_other_workers_go();
-  void claim_slot();
   void begin(Call& call);
   void read_keys(Call& call);
   void keys_read(Call& call);
@@ -115,6 +112,9 @@ class ScriptRun final : public Task, private RunningScript {
   void copy_arguments();
   void enter_line(Call& call);
   void take_turn(Call& call);
+  void begin_in_turn(Call& call);
+  void let_other_workers_go();
+  void claim_slot();
   bool go_alone(Call& call);
   void step_aside(Call& call);
   void defer();
