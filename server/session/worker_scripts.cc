@@ -92,10 +92,11 @@ void WorkerScripts::leave_line(uint64_t key_hash, ClientToken token) {
     lines_.erase(found);
   } else if (had_turn) {
     // Clients take turns, however many scripts each has sent.
-    const auto same_client = std::ranges::stable_partition(
-        line, [token](const Waiting& one) { return !are_of_one_client(one.token, token); });
-    for (Waiting& one : same_client) {
-      one.since_us = hub_.service().mono_us();
+    auto moved = std::stable_partition(line.begin(), line.end(), [token](const Waiting& one) {
+      return !are_of_one_client(one.token, token);
+    });
+    for (; moved != line.end(); ++moved) {
+      moved->since_us = hub_.service().mono_us();
     }
     hub_.answer_next_turn(line.front().token);
   }
