@@ -26,7 +26,7 @@ OTHERS = {"SET": "--command set", "GET": "--command get", "10,000 GETs/s": "--co
 def p99_growth(port, options):
     """By how much a thousand scripts a second raise the p99 of other clients at the same node.
 
-    The scripts come over many connections: one runs them in turn, and falls behind.
+    The scripts come on time, each over a connection that is free.
     """
     def p99_us():
         return loadgen([port], *options.split(), "--seconds", P99_SECONDS)["p99_us"]

@@ -96,7 +96,7 @@ void ScriptRun::step_aside(Call& call) {
   call.note_waits();
 }
 
-/// It counts as not read yet: it is not slow, and not to be killed.
+/// As if it had not been received yet: it is not slow, and not to be killed.
 void ScriptRun::defer() {
   is_deferred_ = true;
   hub_.scripts().note_ended(this);
@@ -112,6 +112,8 @@ bool ScriptRun::admit(Call& call) {
   if (!is_held_back()) {
     if (std::exchange(is_deferred_, false)) {
       began_us_ = call.service().mono_us();
+      gone_us_ = 0;
+      computes_long_ = false;
       hub_.scripts().note_running(this);
     }
     return true;

@@ -76,9 +76,10 @@ void ScriptRun::leave() {
   }
   answer_sharers(failure(OutcomeCode::kNoQuorumWrite));  // if any are left
   if (std::exchange(is_busy_, false)) {
-    const auto end_busy = [id = session_.info().id](SessionHub& hub) {
-      std::erase_if(hub.scripts().busy(),
-                    [id](const WorkerScripts::Busy& busy) { return busy.client_id == id; });
+    const auto end_busy = [id = session_.info().id, sequence = sequence_](SessionHub& hub) {
+      std::erase_if(hub.scripts().busy(), [&](const WorkerScripts::Busy& busy) {
+        return busy.client_id == id && busy.sequence == sequence;
+      });
     };
     end_busy(hub_);  // before its client's next command
     hub_.service().run_at_hubs(end_busy);
@@ -331,7 +332,7 @@ bool ScriptRun::is_abandoned(Call& call) {
     return session_.killed();
   }
   const uint64_t now_us = call.service().mono_us();
-  if (!session_.is_closed() && now_us - began_us_ <= kFarewellUs) {
+  if (!session_.is_closed() && !computes_long_) {
     return false;  // its client may only have said that it sends no more
   }
   gone_us_ = gone_us_ == 0 ? now_us : gone_us_;
@@ -342,6 +343,7 @@ void ScriptRun::end_if_unwanted(Call& call) {
   if (is_abandoned(call)) {
     place_->runner->abort("the script's client is gone");
   } else if (call.service().mono_us() - began_us_ > kFarewellUs) {
+    computes_long_ = true;
     session_.read_on();
     if (hub_.is_stopping()) {
       place_->runner->abort("the node is stopping");
@@ -356,7 +358,7 @@ void ScriptRun::turn_busy_if_slow(Call& call) {
   if (is_slow && !is_busy_ && !runs_apart_ && keys_.size() > 0 && !is_ro_command_) {
     is_busy_ = true;
     const WorkerScripts::Busy busy{session_.info().id, keys_.first_key().database,
-                                   keys_.first_key().partition, is_function()};
+                                   keys_.first_key().partition, is_function(), sequence_};
     call.service().run_at_hubs([busy](SessionHub& hub) { hub.scripts().busy().push_back(busy); });
   }
 }
@@ -409,7 +411,9 @@ void ScriptRun::write(Call& call) {
   missing_ = 1;
   is_asking_ = true;
   has_sent_write_ = true;
-  call.ask(request, 0, is_last_write_);
+  // Since its try before, a later command of its connection may have written.
+  const bool is_first_try = !std::exchange(has_tried_write_, true);
+  call.ask(request, 0, is_first_try || session_.is_last_write(call.own_token()));
   is_asking_ = false;
   if (missing_ == 0) {
     written(call, asked_.front().outcome);
@@ -418,7 +422,6 @@ void ScriptRun::write(Call& call) {
 
 void ScriptRun::written(Call& call, Outcome& outcome) {
   session_.note_script_runs(sequence_);  // again, unless it ends here
-  is_last_write_ = session_.is_last_write(call.own_token());
   // What is too much for all of them may be little enough for each.
   const bool is_too_much = outcome.code == OutcomeCode::kOk ? !outcome.applied && outcome.has_value
                                                             : outcome.code == OutcomeCode::kTooLong;

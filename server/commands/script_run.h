@@ -157,8 +157,9 @@ class ScriptRun final : public Task, private RunningScript {
   bool runs_apart_ = false;  // command after command
   bool reads_quorum_;        // else one copy, as the transaction will tell whether that was right
   bool has_sent_write_ = false;
-  bool is_last_write_ = true;  // no later command of its connection has written
-  bool is_deferred_ = false;   // behind its connection's earlier commands
+  bool has_tried_write_ = false;
+  bool computes_long_ = false;  // then it ends soon after its client's input does
+  bool is_deferred_ = false;    // behind its connection's earlier commands
   bool is_killed_ = false;
   bool has_given_up_ = false;
   bool is_busy_ = false;  // see WorkerScripts::Busy

@@ -150,10 +150,17 @@ void SessionHub::pause(uint64_t for_ms, bool only_writes) {
   service_->end_pause_after(pause_ends_ms_ - now_ms);
 }
 
+void SessionHub::wait_for_pause_end(Session& session) {
+  if (!std::exchange(session.waits_for_pause_end_, true)) {
+    paused_.push_back(session.id());
+  }
+}
+
 void SessionHub::end_pause() {
   pause_ends_ms_ = 0;
   for (const SessionId id : std::exchange(paused_, {})) {
     if (Session* session = find(id)) {
+      session->waits_for_pause_end_ = false;
       note_stall_ended(*session);
     }
   }

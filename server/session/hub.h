@@ -121,7 +121,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   bool is_paused() const { return pause_ends_ms_ != 0; }
   bool pauses_only_writes() const { return pauses_only_writes_; }
   /// The session goes on when the pause has ended.
-  void wait_for_pause_end(Session& session) { paused_.push_back(session.id()); }
+  void wait_for_pause_end(Session& session);
 
   /// Tells those of this worker's clients who listen; how many.
   size_t publish(const Publication& publication);

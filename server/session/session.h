@@ -442,6 +442,7 @@ class Session {
   bool changed_ = false;       // in the hub's list
   bool resume_noted_ = false;  // in the other one
   bool waits_for_room_ = false;
+  bool waits_for_pause_end_ = false;
 };
 
 }  // namespace kindred

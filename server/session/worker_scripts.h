@@ -93,6 +93,7 @@ class WorkerScripts {
     uint8_t database = 0;
     uint16_t partition = 0;
     bool is_function = false;
+    uint32_t sequence = 0;  // of the script, among its client's commands
   };
   std::vector<Busy>& busy() { return busy_; }
 

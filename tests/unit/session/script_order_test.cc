@@ -235,8 +235,10 @@ TEST_F(ScriptOrderTest, InALongLineEachClientHasOnePlace) {
 
 TEST_F(ScriptOrderTest, WaitIsAboutTheLaterWriteThoughItRunsAgain) {
   begin_write("a");
-  receive(session_, line("SET b 1"));
+  receive(session_, script_on("b"));
+  news();
   after_conflict("a");
+  after_read("b");
   EXPECT_THAT(after_read("a"), ElementsAre("write a"));
   EXPECT_EQ(session_.last_written_key(), "b");
 }
