@@ -71,7 +71,8 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
 
     def next(self):
         words, compared = self._random.choice(self._makers)()
-        if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and words[1] not in EVEN_KEYS:
+        is_by_name = any(word in EVEN_KEYS for word in words[1:3])  # spoiled, it might meet different scores
+        if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and not is_by_name:
             return without_lowest_rank(without_near_end(self._spoil(words))), lambda reply: some_error(compared(reply))
         return without_lowest_rank(words), compared
 
