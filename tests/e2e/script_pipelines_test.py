@@ -103,3 +103,16 @@ class ScriptPipelinesTest(unittest.TestCase):
             connection.shutdown(socket.SHUT_WR)
             with connection.makefile("rb") as replies:
                 self.assertEqual(replies.readlines(), [b":%d\r\n" % number for number in range(1, count + 1)])
+
+    def test_a_connection_waits_through_one_pause_after_another(self):
+        with Cluster(1) as cluster, redis.Redis(port=cluster.ports[0]) as operator, \
+                socket.create_connection(("127.0.0.1", cluster.ports[0]), timeout=30) as connection, \
+                connection.makefile("rb") as replies:
+            for pause in range(3):
+                operator.execute_command("CLIENT PAUSE", 600_000, "WRITE")
+                for _ in range(5):
+                    connection.sendall(encoded(["EVAL", "return redis.call('INCR', KEYS[1])", 1, "counter"]))
+                    self.assertEqual(int(operator.get("counter") or 0), 5 * pause)
+                operator.execute_command("CLIENT UNPAUSE")
+                self.assertEqual([replies.readline() for _ in range(5)],
+                                 [b":%d\r\n" % (5 * pause + number) for number in range(1, 6)])
