@@ -106,6 +106,8 @@
   X(stamped_below_a_round, "a write after a round is stamped below what it reaped")               \
   X(hints_begin_below_a_vote, "a fallback labels hints by agreed rounds, not by votes")           \
   X(newer_hint_dropped, "a hint is void though all of it is newer than the round")                \
+  X(quarantine_not_stored, "a crash behind a quarantine leaves the copy whole")                   \
+  X(emptying_not_stored, "a crash while a copy is emptied leaves it whole")                       \
   X(quarantine_keeps_its_vote, "a copy that lost a tombstone vouches for its vote")               \
   X(page_read_behind_a_commit, "a page is labelled by when it was asked for")                     \
   X(behind_copy_loses_new_writes, "a copy behind is emptied of newer writes too")                 \

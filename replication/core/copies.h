@@ -53,6 +53,8 @@ struct Copy {
   /// Whole for the old list of a move, and on its way to be so for the new one, of which fewer have
   /// to be read.
   bool catches_up = false;
+  /// Records were taken out of it, and it has not been filled since. Stored with its mark.
+  bool lacks_records = false;
   ActorId actor = 0;
   CopyCount count;
   CopyTree tree;

@@ -18,6 +18,7 @@ constexpr ActorId kMarkOfBar = 3;
 constexpr ActorId kMarkOfBegins = 4;
 constexpr ActorId kIsMarked = 5;  // of layers behind the first: else it has that of those around it
 constexpr ActorId kMarkIsUnsynced = 6;  // nothing was, when the marks were stored; of all layers
+constexpr ActorId kLacksRecords = 7;    // Copy::lacks_records
 constexpr ActorId kPerLayer = 8;
 
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
@@ -88,6 +89,23 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
   }
 }
 
+// The node record says that copies are filling, too. But it is written later than the engine, and a
+// crash may come between the two. All layers share one stored mark, so all that fill are noted.
+bool ShardCore::store_loss(uint16_t partition) {
+  bool any_fills = false;
+  for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
+    Copy& copy = copies.at(partitions_.in_layer(partition, layer));
+    if (copy.state == CopyState::kFilling) {
+      copy.lacks_records = any_fills = true;
+    }
+  }
+  if (any_fills && put_mark(partition, 0) == StoreStatus::kFailed) {
+    ++metrics.storage_failures;
+    return false;
+  }
+  return true;
+}
+
 StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, StoreToken token) {
   RoundMark& saved = copies.at(partition).saved_mark;
   saved.round = std::max(saved.round, mark.round);
@@ -103,7 +121,11 @@ StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
   }
   State state;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
-    write_mark(copies.at(partitions_.in_layer(partition, layer)).saved_mark, layer, &state);
+    const Copy& copy = copies.at(partitions_.in_layer(partition, layer));
+    write_mark(copy.saved_mark, layer, &state);
+    if (copy.lacks_records) {
+      state.context.raise(layer * kPerLayer + kLacksRecords, 1);
+    }
   }
   if (config.durability == Durability::kMemory && !KINDRED_BUG(unsynced_mark_believed)) {
     state.context.raise(kMarkIsUnsynced, 1);
@@ -115,11 +137,17 @@ StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
 void ShardCore::restore_mark(uint16_t partition, const State& state) {
   // Whatever durability is configured now.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
-  RoundMark marks[kLayersMax];
+  uint32_t told_by[kLayersMax];  // by layer: the layer whose mark holds for it
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
-    marks[layer] =
-        has_mark(state, layer) ? read_mark(state, layer) : marks[partitions_.around(layer)];
-    take_mark(partitions_.in_layer(partition, layer), marks[layer], is_unsynced);
+    told_by[layer] = has_mark(state, layer) ? layer : told_by[partitions_.around(layer)];
+    const uint16_t layered = partitions_.in_layer(partition, layer);
+    Copy& copy = copies.at(layered);
+    if (state.context.stamp_of(told_by[layer] * kPerLayer + kLacksRecords) != 0 &&
+        copy.state != CopyState::kNone) {
+      lose_writes(layered);
+      copy.lacks_records = copy.state != CopyState::kWhole;  // a lone copy stays whole
+    }
+    take_mark(layered, read_mark(state, told_by[layer]), is_unsynced);
   }
 }
 

@@ -433,6 +433,7 @@ void ShardCore::split_copy(uint16_t partition, uint16_t around) {
   const bool is_held = whole.state != CopyState::kNone && whole.state != CopyState::kDeparting;
   part.state = is_held && KINDRED_BUG(split_copy_is_whole) ? CopyState::kWhole : whole.state;
   part.catches_up = whole.catches_up;
+  part.lacks_records = whole.lacks_records;
   part.actor = whole.actor;
   part.mark = whole.mark;
   part.saved_mark = whole.saved_mark;
@@ -462,16 +463,21 @@ void ShardCore::lose_writes(uint16_t partition) {
 void ShardCore::quarantine(const KeyRef& key) {
   ++metrics.quarantined_records;
   large_keys.drop(key);
-  ports.quarantine(key);
-  if (key.hint_for == 0 && !KINDRED_BUG(quarantine_keeps_its_vote)) {
+  if (key.hint_for != 0) {
+    ports.quarantine(key);
+    return hints.damaged(key);
+  }
+  if (!KINDRED_BUG(quarantine_keeps_its_vote)) {
     vouch_for_agreed_alone(key.partition);
   }
-  if (key.hint_for != 0) {
-    hints.damaged(key);
-  } else if (KINDRED_BUG(quarantine_keeps_the_copy)) {
+  if (KINDRED_BUG(quarantine_keeps_the_copy)) {
     end_actor(key.partition);
   } else if (!KINDRED_BUG(lost_record_keeps_the_actor)) {
     lose_writes(key.partition);
+  }
+  // Where the loss can't be stored the record stays, and is found damaged again.
+  if (KINDRED_BUG(quarantine_not_stored) || store_loss(key.partition)) {
+    ports.quarantine(key);
   }
 }
 

@@ -368,6 +368,9 @@ class ShardCore {
   void end_actor(uint16_t partition);
   /// The copy lacks writes that it acknowledged: it must be filled again, under a new actor.
   void lose_writes(uint16_t partition);
+  /// Before records are taken out of a copy that fills: stores that it lacks them, so that it is
+  /// filling after a crash, too. False where the engine refuses.
+  [[nodiscard]] bool store_loss(uint16_t partition);
   /// A damaged record was found: the copy must be filled again, under a new actor.
   void quarantine(const KeyRef& key);
 

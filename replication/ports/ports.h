@@ -93,7 +93,8 @@ class ShardPorts {
   /// Reads records of a partition in order of (slot, hash, key), as the last store() left them;
   /// Shard::range_read() brings them, never within this call.
   virtual void read_range(const FetchRange& range, StoreToken token) = 0;
-  /// Puts a damaged record aside, so that the key reads as never written.
+  /// Puts a damaged record aside, so that the key reads as never written. A crash that keeps this
+  /// keeps the round marks that were stored in the same step.
   virtual void quarantine(const KeyRef& key) = 0;
 
   virtual void send(NodeId to, const Message& message) = 0;

@@ -127,7 +127,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
     emptying_is_read_ = true;
     return;
   }
-  if (!ok) {
+  if (!ok || !(KINDRED_BUG(emptying_not_stored) || core_.store_loss(partition))) {
     return;  // the next tick reads the page again
   }
   for (const RangeEntry& entry : entries) {

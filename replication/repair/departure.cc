@@ -1,6 +1,7 @@
 #include "replication/repair/departure.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
@@ -308,6 +309,10 @@ void Departure::end(uint16_t partition) {
   copy.count.reset();
   copy.tree.reset();
   core_.forget_mark(partition);
+  if (std::exchange(copy.lacks_records, false) &&
+      core_.save_mark(partition, {}, 0) == StoreStatus::kFailed) {
+    ++core_.metrics.storage_failures;  // the next copy might be filled once more than it needs
+  }
   ++core_.metrics.departed_copies;
   pending_scan_ = true;
   core_.ports.copies_changed();

@@ -1,6 +1,7 @@
 #include "replication/repair/fill.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
@@ -208,12 +209,15 @@ void Fill::ask(uint16_t partition, PartitionFill& fill, Now now) {
     if (!KINDRED_BUG(new_copy_told_nothing)) {
       core_.reckon_with_told(partition, now.cluster_ms);  // its sources may have been told more
     }
-    if (!fill.merged.empty() || !fill.merged_filling.empty()) {
+    const bool has_merged = !fill.merged.empty() || !fill.merged_filling.empty();
+    if (has_merged) {
       // What its sources vouch for it has too: it holds all that they held.
       copy.mark.clean = std::max(copy.mark.clean, fill.clean);
-      if (core_.save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
-        ++core_.metrics.storage_failures;
-      }
+    }
+    const bool has_lacked = std::exchange(copy.lacks_records, false);
+    if ((has_merged || has_lacked) &&
+        core_.save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
+      ++core_.metrics.storage_failures;
     }
     ++core_.metrics.filled_copies;
     fills_.erase(partition);

@@ -378,22 +378,29 @@ void Shard::found_corrupt(const KeyRef& key) {
   if (key.hint_for == 0) {
     return core_.quarantine(key);
   }
-  if (key.hint_for == kRoundMarks) {
-    // Where the copies stood is not known any more: they are filled again, once an owner told.
-    for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
-      const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
-      core_.lose_writes(partition);
-      core_.copies.at(partition).knows_round = false;
-    }
-    reaper_.note_unknown();
-  } else if (key.hint_for == kProposals) {
-    // The copies must not answer looks before they were filled from those that know the decision.
-    for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
-      core_.lose_writes(core_.partitions().in_layer(key.partition, layer));
-    }
-  }
   ++core_.metrics.quarantined_records;  // it was not counted among the hints
-  core_.ports.quarantine(key);
+  const bool is_mark = key.hint_for == kRoundMarks;
+  if (!is_mark && key.hint_for != kProposals) {
+    return core_.ports.quarantine(key);
+  }
+  // A mark: where the copies stood is not known any more; they are filled again, once an owner
+  // told. A proposal: they must not answer looks before they were filled from those that know the
+  // decision.
+  bool any_fills = false;
+  for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
+    const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
+    core_.lose_writes(partition);
+    Copy& copy = core_.copies.at(partition);
+    copy.knows_round = copy.knows_round && !is_mark;
+    any_fills = any_fills || copy.state == CopyState::kFilling;
+  }
+  if (is_mark) {
+    reaper_.note_unknown();
+  }
+  const bool is_replaced = is_mark && any_fills;  // by the mark that tells of the loss
+  if (core_.store_loss(key.partition) && !is_replaced) {
+    core_.ports.quarantine(key);
+  }
 }
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,

@@ -267,6 +267,9 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
   taker.damaged = [&](const KeyRef& key) { damaged.emplace_back(key.key, key); };
   taker.progress = progress;
   Inventory inventory = kindred::take_inventory(engine_, view_->document->partitions(), taker);
+  if (!inventory.status.ok()) {
+    damaged.clear();  // to note their loss would overwrite round marks that were not read
+  }
   for (auto& [bytes, key] : damaged) {
     key.key = bytes;
     shard.found_corrupt(key);

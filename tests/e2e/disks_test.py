@@ -392,6 +392,33 @@ class DamageTest(DisksTest):
         self.assertIn("Damaged files", victim.log())
         self.wait_equal(victim, wanted, 60)
 
+    def test_a_copy_that_lost_a_record_fills_though_the_node_record_does_not_say_so(self):
+        """As after a crash between the two writes. LMDB has no checksums, so only the record is damaged."""
+        *others, victim = self.make(3, {"storage-engine": "lmdb"})
+        self.cluster.start()
+        self.cluster.settle()
+        wanted = {"k": b"the value that rots"}
+        self.assertTrue(sets(victim, "k", wanted["k"]))
+        for node in self.cluster.nodes:
+            self.wait_equal(node, wanted, 30)
+        for node in [victim, *others]:
+            self.assertEqual(node.stop(), 0)
+        says_whole = (victim.data / "node").read_bytes()
+        data = victim.data / "data-lmdb" / "data.mdb"
+        data.write_bytes(data.read_bytes().replace(b"that rots", b"that rats"))
+        victim.start()
+        victim.wait_ready()
+        wait_until(lambda: info(victim, "integrity")["quarantined_records"] == 1, 60, "the damage is found")
+        self.assertEqual(victim.stop(), 0)
+        (victim.data / "node").write_bytes(says_whole)
+        victim.start()
+        victim.wait_ready()
+        self.assertEqual(info(victim, "everything")["filling_copies"], 1)
+        for node in others:
+            node.start()
+        self.wait_equal(victim, wanted, 60)
+        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copy is whole")
+
     def check_healed(self, victim, wanted):
         for node in self.cluster.nodes:
             self.assert_values(node, wanted)

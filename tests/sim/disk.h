@@ -100,6 +100,17 @@ class Disk {
     keys_[key].logged = record;
     unsynced_.push_back({key, record});
   }
+  /// What loads show is logged at once, if it was on its way. Its stores are answered in their
+  /// time.
+  void log_now(uint32_t place) {
+    DiskKey& key = keys_[place];
+    for (PendingStore& store : key.pending) {
+      store.record = key.visible;
+    }
+    if (!key.pending.empty()) {
+      log(place, key.visible);
+    }
+  }
   void sync() {
     for (const Entry& entry : unsynced_) {
       synced_[entry.key] = entry.record;

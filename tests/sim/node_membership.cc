@@ -307,6 +307,8 @@ void SimNode::take_inventory(uint8_t index) {
   std::iota(places.begin(), places.end(), 0);
   std::stable_partition(places.begin(), places.end(),
                         [this](uint32_t place) { return disk_.target_of(place) != kProposals; });
+  std::stable_partition(places.begin(), places.end(),
+                        [this](uint32_t place) { return !disk_.at(place).is_damaged; });
   for (const uint32_t i : places) {
     const KeyRef key = shards_[index]->key_at(i);
     State state;

@@ -532,6 +532,9 @@ void ShardHost::quarantine(const KeyRef& key) {
   kept.is_damaged = false;
   kept.visible = KeptRecord{};
   node_.count_is_exact = false;
+  if (cluster_.plan().durability != Durability::kMemory) {
+    node_.disk().log_now(place_of(KeyRef::round_mark(key.partition, partitions_)));  // one batch
+  }
   node_.disk().log(index, KeptRecord{});
   if (cluster_.trace().on()) {
     cluster_.trace().add(

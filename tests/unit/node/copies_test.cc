@@ -1,5 +1,7 @@
 #include <gtest/gtest.h>
 
+#include <utility>
+
 #include "tests/unit/node/node.h"
 
 namespace kindred {
@@ -101,7 +103,72 @@ TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
     EXPECT_FALSE(node.replied(token));
   }
   EXPECT_EQ(node.ports.take<PassOn>().size(), 4U) << "another replica runs them";
-  EXPECT_TRUE(node.ports.stores.empty());
+  ASSERT_EQ(node.ports.stores.size(), 1U);
+  EXPECT_EQ(node.ports.stores[0].key.hint_for, kRoundMarks) << "the loss, and none of the writes";
+}
+
+/// The copy after a crash that left the engine's marks, and a node record that says "whole".
+CopyState after_a_crash(const Node& crashed) {
+  Node started;
+  const KeyRef mark = KeyRef::round_mark(kPartition, KeyPartitions(kPartitions));
+  started.shard().count_existing(mark, crashed.ports.held(RecordingPorts::name_of(mark)),
+                                 started.now);
+  return started.copy_state();
+}
+
+TEST(Quarantine, LeavesTheCopyFillingAfterACrash) {
+  Node node;
+  EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
+  node.shard().found_corrupt(Node::key("k"));
+  EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
+}
+
+TEST(Quarantine, OfAMarkOrAProposalLeavesTheCopyFillingAfterACrash) {
+  for (const bool is_mark : {true, false}) {
+    Node node;
+    const KeyPartitions partitions(kPartitions);
+    node.shard().found_corrupt(is_mark ? KeyRef::round_mark(kPartition, partitions)
+                                       : KeyRef::proposal(kPartition, partitions, 1));
+    EXPECT_EQ(after_a_crash(node), CopyState::kFilling) << is_mark;
+  }
+}
+
+TEST(Quarantine, LeavesTheRecordWhereItsLossIsRefused) {
+  Node node;
+  node.ports.store_status = StoreStatus::kFailed;
+  node.shard().found_corrupt(Node::key("k"));
+  EXPECT_TRUE(node.ports.quarantined.empty());
+  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+}
+
+TEST(Quarantine, IsForgottenOnceTheCopyIsFilled) {
+  Node node;
+  node.shard().found_corrupt(Node::key("k"));
+  for (int source = 0; source < 2; ++source) {
+    node.pass_ms(5);
+    const std::vector<Sent> asked = range_requests(node);
+    ASSERT_EQ(asked.size(), 1U);
+    EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
+    answer_range(node, asked[0], {}, /*done=*/true);
+  }
+  node.pass_ms(5);
+  ASSERT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
+}
+
+TEST(Emptying, LeavesTheCopyFillingAfterACrash) {
+  Node node;
+  const Round agreed = stamp_ms_from(node.now, -1000);
+  const std::string record = node.ports.records.add(some_state(node));
+  node.shard().receive(
+      2, Replicate{1, kEpoch, {agreed, agreed}, Node::key("k"), record, Durability::kLogged, false},
+      node.now);
+  ASSERT_EQ(node.copy_state(), CopyState::kFilling);
+  node.pass_ms(5);
+  for (const auto& read : std::exchange(node.ports.range_reads, {})) {
+    node.shard().range_read(read.token, true, {}, /*done=*/true, node.now);
+  }
+  EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
 }
 
 TEST(Quarantine, ALoneCopyHasNobodyToAsk) {
@@ -143,7 +210,7 @@ TEST(Fill, CountsAPageOnlyWhenItIsStored) {
   const std::vector<Sent> asked = range_requests(node);
   answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, /*done=*/true);
   EXPECT_TRUE(range_requests(node).empty());
-  node.shard().stored(node.ports.stores[0].token, true, node.now);
+  node.shard().stored(node.ports.stores.back().token, true, node.now);
   EXPECT_EQ(range_requests(node).size(), 1U);
 }
 

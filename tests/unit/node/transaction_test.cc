@@ -319,7 +319,8 @@ TEST(TransactionOfSeveralKeys, ADamagedCopyPassesTheWholeOn) {
   EXPECT_EQ(passed[0].to, 2U);
   EXPECT_EQ(passed[0].as<PassOn>()->operation->key.key, "a");
   EXPECT_FALSE(node.replied(token));
-  EXPECT_TRUE(node.ports.stores.empty());
+  ASSERT_EQ(node.ports.stores.size(), 1U);
+  EXPECT_EQ(node.ports.stores[0].key.hint_for, kRoundMarks) << "the loss, and none of the writes";
 }
 
 TEST(TransactionOfSeveralKeys, OtherOwnersMakeItLookAgain) {
