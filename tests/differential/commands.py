@@ -17,6 +17,7 @@ VALUES = [b"", b"0", b"1", b"-1", b"10", b"007", b"3.5", b"1e3", b"abc", b"\x00\
 FAR_MS = 10_000_000
 # Servers may answer these differently unless all elements are asked for.
 ANY_ELEMENT = (b"SPOP", b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER", b"HSCAN", b"SSCAN", b"ZSCAN")
+WAITING = (b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP", b"BLPOP", b"BRPOP", b"BLMPOP", b"BLMOVE", b"BRPOPLPUSH")
 
 
 def exactly(reply):
@@ -83,7 +84,7 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
         wrong = self._value()
         if wrong[:1] in (b"", b"\0", b" "):  # some commands of Redis read these as the number 0
             wrong = b"x"
-        if words[0] in (b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP"):  # any number may become the time to wait
+        if words[0] in WAITING:  # any number may become the time to wait
             return [*words, b"x"]
         if which == 0:
             words.append(wrong)

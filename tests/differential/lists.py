@@ -59,6 +59,16 @@ class ListCommands:
         return [b"LMPOP", b"%d" % len(keys), *keys, self._of(SIDES),
                 *self._maybe(b"COUNT", self._of(COUNTS))], exactly
 
+    def make_waiting_list_pop(self):
+        """Where there is nothing, its time is soon over."""
+        keys = self._some(self._key, 3)
+        timeout = self._of([b"0.001", b"1e-3", b"-1", b"x"])
+        return self._of([
+            [self._of([b"BLPOP", b"BRPOP"]), *keys, timeout],
+            [b"BLMPOP", timeout, b"%d" % len(keys), *keys, self._of(SIDES), *self._maybe(b"COUNT", b"3")],
+            [b"BLMOVE", self._key(), self._key(), self._of(SIDES), self._of(SIDES), timeout],
+            [b"BRPOPLPUSH", self._key(), self._key(), timeout]]), exactly
+
     def make_sort_store(self):
         options = self._of([[b"ALPHA"], [b"BY", b"nosort"], [], [b"ALPHA", b"GET", b"#", b"GET", b"k*"]])
         return [b"SORT", self._key(), *options, b"STORE", self._key()], exactly

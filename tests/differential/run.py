@@ -78,7 +78,8 @@ class Watched:
 
 def start_redis(folder):
     port = free_port()
-    process = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1", "--save", ""],
+    # By its default `hz` it ends a short wait up to 100 ms late.
+    process = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "", "--hz", 500],
                       pathlib.Path(folder))
     process.start()
     process.wait_for_log("Ready to accept connections", 30)
