@@ -59,8 +59,8 @@ struct ElementRequest {
                    // it; `integer`: -1 where there is no pivot
     kRemoveEqual,  // element; `integer` of them, below 0 from the end on, 0: all; and how many
     kTrim,         // leaves those from place `integer` to `cursor`
-    kLend,  // while an element moves to a key elsewhere: hides the one at the end `cursor` for
-            // `integer` ms, and tells it and its place; or, of a place, shows it again. Goes alone
+    kLend,  // while an element moves to a key elsewhere: reserves the one at the end `cursor` for
+            // `integer` ms, and tells it and its place; or, of a place, gives it back. Goes alone
     // To streams.
     kAddEntry = 50,   // id, StreamTrim, fields as items: the id
     kTrimEntries,     // StreamTrim: how many went

@@ -431,7 +431,7 @@ std::vector<const Sibling*> Excerpt::chosen() const {
     const std::vector<const Sibling*> found = elements_at(all_, {from, count, false});
     elements.insert(elements.end(), found.begin(), found.end());
   };
-  // Those that were lent may stand at an end, and not count there.
+  // Those that were lent may stand at an end, and be passed over there.
   const std::vector<const Sibling*>& lent = all_.lent();
   elements.insert(elements.end(), lent.begin(), lent.end());
   if (first_ > 0) {

@@ -101,6 +101,12 @@ Outcome tell_end(const ElementRequest& request, const State& state, const Order&
   return tell_elements({&meant, 1}, state);
 }
 
+/// Those that a pop, a move or LREM may take.
+Order at_hand(Order order, const State& state, uint64_t now_ms) {
+  std::erase_if(order, [&](uint32_t place) { return is_away(state.siblings[place], now_ms); });
+  return order;
+}
+
 /// Takes siblings off.
 void remove(State* state, Order places) {
   add_hidden(*state, &places);
@@ -164,7 +170,7 @@ Outcome push(const ElementRequest& request, State* state, size_t length) {
   return changed(length + request.arguments.size());
 }
 
-/// Takes an element out of sight for `integer` ms, or, by its place, shows it again.
+/// Keeps an element from other pops for `integer` ms, or, by its place, gives it back.
 Outcome lend(const ElementRequest& request, State* state, const Order& order, uint64_t now_ms) {
   if (request.arguments.empty()) {
     const Order taken = taken_from(order, end_of(request), 1);
@@ -361,7 +367,7 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
     case What::kListFind:
       return find(request, state, order);
     case What::kListEnd:
-      return tell_end(request, state, order);
+      return tell_end(request, state, at_hand(order, state, now_ms));
     default:
       return failure(OutcomeCode::kStorageFailed);
   }
@@ -387,15 +393,16 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     case What::kReplace:
       return push(request, state, length);
     case What::kPop:
-      return pop(request, state, order, length);
+      order = at_hand(std::move(order), *state, now_ms);
+      return pop(request, state, order, order.size() + limits.beside.count);
     case What::kLend:
-      return lend(request, state, order, now_ms);
+      return lend(request, state, at_hand(std::move(order), *state, now_ms), now_ms);
     case What::kSetAt:
       return set_at(request, state, order);
     case What::kInsertAt:
       return insert_at(request, state, std::move(order), now_ms);
     case What::kRemoveEqual:
-      return remove_equal(request, state, order);
+      return remove_equal(request, state, at_hand(std::move(order), *state, now_ms));
     case What::kTrim:
       return trim(request, state, order, length);
     default:

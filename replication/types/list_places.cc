@@ -59,16 +59,6 @@ std::string_view placed_place(const Sibling& sibling) {
                              : bytes.substr(head, static_cast<uint8_t>(bytes[head - 1]));
 }
 
-/// Whether it is elsewhere at that time.
-bool is_away(const Sibling& sibling, uint64_t now_ms) {
-  uint64_t until_ms = 0;
-  const std::string_view bytes = sibling.value.bytes();
-  if (bytes.size() > sizeof until_ms) {
-    std::memcpy(&until_ms, bytes.data() + 1, sizeof until_ms);
-  }
-  return until_ms > now_ms;
-}
-
 }  // namespace
 
 Sibling pushed_element(ListEnd end, std::string_view bytes) {
@@ -122,6 +112,15 @@ size_t find_lent(const State& state, std::string_view place) {
 
 bool is_lent(const Sibling& sibling) {
   return kind_of(sibling) == kLent;
+}
+
+bool is_away(const Sibling& sibling, uint64_t now_ms) {
+  uint64_t until_ms = 0;
+  const std::string_view bytes = sibling.value.bytes();
+  if (is_lent(sibling) && bytes.size() > sizeof until_ms) {
+    std::memcpy(&until_ms, bytes.data() + 1, sizeof until_ms);
+  }
+  return until_ms > now_ms;
 }
 
 void add_hidden(const State& state, std::vector<uint32_t>* meant) {
@@ -207,9 +206,6 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
       continue;
     }
     const uint8_t kind = kind_of(sibling);
-    if (kind == kLent && is_away(sibling, now_ms)) {
-      continue;
-    }
     if (is_placed(kind)) {
       placed.emplace_back(placed_place(sibling), i);
     } else {

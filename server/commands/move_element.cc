@@ -201,7 +201,7 @@ void MoveElement::push(Call& call) {
             } else if (pushed.code == OutcomeCode::kNoQuorumWrite) {
               static_cast<void>(any_failed(answered, outcomes, true));  // it may be in both
             } else {
-              show_again(answered, std::move(pushed));
+              give_back(answered, std::move(pushed));
             }
           });
 }
@@ -218,7 +218,7 @@ void MoveElement::take(Call& call) {
 }
 
 /// Nothing was pushed. Where that can't be undone at once, time does it.
-void MoveElement::show_again(Call& call, Outcome refused) {
+void MoveElement::give_back(Call& call, Outcome refused) {
   ElementRequest request = request_at(What::kLend, from_);
   request.arguments = {place_};
   ask_one(call, request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_[0]),

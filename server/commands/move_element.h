@@ -18,8 +18,8 @@ namespace kindred {
 
 /// LMOVE and RPOPLPUSH, from the key at argument 1 to the one at argument 2. Keys of one partition
 /// are changed together. Others may lie at different nodes: then the element is lent while it is
-/// pushed, so that nobody else gets it, and taken only afterwards. Whatever fails, it is in one of
-/// the lists, and shows again in the first one after a while if nobody came to take it.
+/// pushed, so that nobody else gets it, and taken only afterwards. Whatever fails, it shows in one
+/// of the lists, and others can pop it again after a while if nobody came to take it.
 class MoveElement : public Stages {
  public:
   MoveElement(ListEnd from, ListEnd to) : from_(from), to_(to) {}
@@ -57,7 +57,7 @@ class MoveElement : public Stages {
   void lend(Call& call);
   void push(Call& call);
   void take(Call& call);
-  void show_again(Call& call, Outcome refused);
+  void give_back(Call& call, Outcome refused);
 
   ListEnd from_;
   ListEnd to_;
