@@ -356,7 +356,7 @@ enum class AwaitPart : uint8_t {
 struct Await {
   MessageId id = 0;  // names the wait at its node; the top byte is the worker's that has the client
   AwaitPart part = AwaitPart::kBegin;
-  uint8_t type = 0;    // of the elements that it wants
+  uint8_t type = 0;    // of the elements that it wants; kTypeString: a hold, see KeyWaits
   bool takes = true;   // them: one is for one client; else it reads them, as all others may
   uint64_t since = 0;  // grows with the cluster clock: who came first is served first
   Stamp seen = 0;      // it wants those that were written after it

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <limits>
 #include <span>
 #include <utility>
 #include <vector>
@@ -16,14 +17,20 @@ namespace {
 /// when those before it were.
 constexpr size_t kLookedAtMax = 1024;
 
-/// The stamps of the key's elements, where it shows that type; ascending, as siblings are.
-std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms) {
+/// The stamps of the key's elements up to `newest`, where it shows that type; ascending, as
+/// siblings are.
+std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, uint64_t now_ms) {
   std::vector<Stamp> stamps;
   if (held.large != nullptr && !held.large->has_ended(now_ms)) {
     const auto& elements = held.large->by_dot();
-    const size_t first = elements.size() - std::min(elements.size(), kLookedAtMax);
+    const size_t count =
+        elements.count_before([newest](Stamp stamp, const Sibling&) { return stamp <= newest; });
+    const size_t first = count - std::min(count, kLookedAtMax);
     elements.visit(held.large->type() == type ? first : elements.size(),
-                   [&stamps](const Sibling& sibling) {
+                   [&stamps, newest](const Sibling& sibling) {
+                     if (sibling.dot.stamp > newest) {
+                       return false;
+                     }
                      if (sibling.type != kTypeEnd) {
                        stamps.push_back(sibling.dot.stamp);
                      }
@@ -39,7 +46,8 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms)
   }
   const Lifetimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == type && lifetimes.is_alive(sibling, now_ms)) {
+    if (sibling.type == type && sibling.dot.stamp <= newest &&
+        lifetimes.is_alive(sibling, now_ms)) {
       stamps.push_back(sibling.dot.stamp);
     }
   }
@@ -103,6 +111,9 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
     return;  // who sent it will learn of the owners of now, and says it again
   }
   const WaitQueue::Waiter waiter{wait.since, from, wait.id};
+  if (wait.type == kTypeString) {
+    return on_hold(waiter, wait, now);
+  }
   const uint64_t hash = wait.key.hash;
   Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
   auto queue = queues_.find(name);
@@ -137,6 +148,37 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   });
 }
 
+void KeyWaits::on_hold(const WaitQueue::Waiter& holder, const Await& hold, Now now) {
+  const std::pair name(hold.key.hash, holder);
+  if (hold.part != AwaitPart::kEnd && holds_.size() < kWaitersMax) {
+    holds_[name] = {hold.seen, now.mono_us};
+  } else if (const auto found = holds_.find(name); found != holds_.end()) {
+    end_hold(found);
+  }
+}
+
+/// Returns the next one.
+KeyWaits::Holds::iterator KeyWaits::end_hold(Holds::iterator hold) {
+  const uint64_t hash = hold->first.first;
+  if (const auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash) {
+    core_.awaited.look_at(hash);
+  }
+  return holds_.erase(hold);
+}
+
+/// A hold is about what is newer than it, so that transactions which overlap for ever starve
+/// nobody. One that lasts too long, or whose end was lost, counts no more.
+Stamp KeyWaits::newest_to_wake_for(uint64_t key_hash, Now now) const {
+  Stamp newest = std::numeric_limits<Stamp>::max();
+  for (auto hold = holds_.lower_bound({key_hash, {}});
+       hold != holds_.end() && hold->first.first == key_hash; ++hold) {
+    if (now.mono_us < hold->second.heard_us + WaitQueue::kSilenceUs) {
+      newest = std::min(newest, hold->second.above);
+    }
+  }
+  return newest;
+}
+
 KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
   return queues_.lower_bound(Name{key_hash, std::string(), 0, false});
 }
@@ -166,7 +208,8 @@ void KeyWaits::serve(const Name& name, HeldKey& held, Now now) {
   if (queue == queues_.end()) {
     return;
   }
-  const std::vector<Stamp> living = living_elements(held, name.type, now.cluster_ms);
+  const std::vector<Stamp> living =
+      living_elements(held, name.type, newest_to_wake_for(name.hash, now), now.cluster_ms);
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
@@ -199,12 +242,19 @@ void KeyWaits::tick(Now now) {
 }
 
 void KeyWaits::drop_silent(Now now) {
+  for (auto hold = holds_.begin(); hold != holds_.end();) {
+    const bool is_over = now.mono_us >= hold->second.heard_us + WaitQueue::kSilenceUs;
+    hold = is_over ? end_hold(hold) : std::next(hold);
+  }
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_silent(now.mono_us); });
   }
 }
 
 void KeyWaits::on_peer_down(NodeId peer) {
+  for (auto hold = holds_.begin(); hold != holds_.end();) {
+    hold = hold->first.second.node == peer ? end_hold(hold) : std::next(hold);
+  }
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     const uint64_t hash = queue->first.hash;
     queue = change(queue, [&](WaitQueue& waiters) {

@@ -34,6 +34,7 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     token_ = call.token(0);
     ends_ms_ = terms_.timeout_ms == 0 ? 0 : call.service().mono_ms() + terms_.timeout_ms;
     call.session().set_waiter(this);
+    end_ = call.session().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;  // nobody would tell
   }
 }
 
@@ -61,8 +62,7 @@ void KeyWait::found_nothing(Call& call) {
 }
 
 bool KeyWait::is_client_gone(Call& call) const {
-  return hub_ != nullptr &&
-         (call.session().is_closed() || (end_ == WaitEnd::kGone && has_waited()));
+  return hub_ != nullptr && (call.session().is_closed() || call.session().has_left_a_wait());
 }
 
 void KeyWait::put_in_line(Operation* operation) const {
@@ -137,6 +137,9 @@ void KeyWait::owners_changed(Call&) {
 
 void KeyWait::end_wait(Call& call, WaitEnd why) {
   end_ = why;
+  if (why == WaitEnd::kGone && has_waited()) {
+    call.session().note_left_a_wait();
+  }
   if (!is_trying_) {
     tell_end(call);
   }
@@ -181,6 +184,9 @@ void KeyWait::replied() {
 
 void KeyWait::tell_end(Call& call) {
   call.slot().started_us = call.service().mono_us();
+  if (end_ == WaitEnd::kGone) {
+    call.session().note_left_a_wait();
+  }
   if (end_ == WaitEnd::kUnblocked) {
     call.error(kUnblockedByClient);
   } else if (end_ == WaitEnd::kStopping) {

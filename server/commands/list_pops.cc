@@ -100,7 +100,7 @@ class MoveWhenThere final : public MoveElement {
     move(call);
   }
   void move(Call& call) {
-    wait_.is_client_gone(call) ? call.reply().null() : MoveElement::begin(call);
+    wait_.is_client_gone(call) ? tell_timeout(call) : MoveElement::begin(call);
   }
   void none_found(Call& call) override { wait_.found_nothing(call); }
   bool passes_over(const Outcome& outcome) override {

@@ -60,6 +60,9 @@ void PopFirst::begin(Call& call) {
         },
         [](Call& late) { late.reply().null_array(); });
     wait_->begin(call, args());
+    if (wait_->is_client_gone(call)) {
+      return call.reply().null_array();
+    }
   }
   try_all(call);
 }

@@ -56,6 +56,9 @@ class ReadStreams final : public Stages {
           terms, [this](Call& woken, Keys keys) { try_keys(woken, keys); },
           [](Call& late) { late.reply().null_array(); });
       wait_->begin(call, args());
+      if (is_of_group() && wait_->is_client_gone(call)) {
+        return call.reply().null_array();
+      }
     }
     try_keys(call, std::vector<uint32_t>(keys_));
   }

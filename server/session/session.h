@@ -224,6 +224,10 @@ class Session {
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
   /// It has found nothing so far.
   bool is_waiting() const { return awaits_ms_ != 0; }
+  /// Its input ended while it waited: it counts as gone, and its later commands that wait take
+  /// nothing.
+  bool has_left_a_wait() const { return has_left_a_wait_; }
+  void note_left_a_wait() { has_left_a_wait_ = true; }
   /// Does nothing where no command waits.
   void tell_waiter(const std::function<void(Waiter&, Call&)>& tell);
   // Pub/sub and MONITOR. What comes out of turn leaves between replies, never within one.
@@ -310,6 +314,9 @@ class Session {
   void forget_places();
   bool run_transaction();
   void end_transaction();
+  void hold_wakes(const CommandSpec& spec, std::span<const std::string_view> args);
+  void release_wakes();
+  void say_hold(AwaitPart part, const std::string& full_key, uint64_t turn);
   bool must_finish();
   void drop_output();
   bool parse_batch();
@@ -443,6 +450,7 @@ class Session {
   bool resume_noted_ = false;  // in the other one
   bool waits_for_room_ = false;
   bool waits_for_pause_end_ = false;
+  bool has_left_a_wait_ = false;
 };
 
 }  // namespace kindred

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -130,6 +131,10 @@ class Transaction {
     return commands_[command].refusal.denial != Denial::kNone;
   }
 
+  /// The keys for which nobody is woken until the queue has run, by their full names; each with
+  /// the turn that names its hold (docs/design/waiting.md).
+  std::map<std::string, uint64_t>& holds() { return holds_; }
+
   /// Something is still to run that others may notice.
   bool has_effects_left() const { return next_ < effects_end_; }
   bool at_end() const { return next_ == commands_.size(); }
@@ -164,6 +169,7 @@ class Transaction {
   std::vector<Outcome> answers_;
   size_t next_answer_ = 0;
   StepRunner* runner_ = nullptr;
+  std::map<std::string, uint64_t> holds_;
 };
 
 }  // namespace kindred

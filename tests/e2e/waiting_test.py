@@ -1,6 +1,9 @@
 """Clients that wait for keys on three real nodes: in order, at any node, over the death of the node
 that serves the key, and without a loss where a client goes."""
 
+import concurrent.futures
+import contextlib
+import itertools
 import socket
 import statistics
 import threading
@@ -226,6 +229,81 @@ class WaitingTest(unittest.TestCase):
             self.wait_blocked(0)
             if number % 2 == 0:
                 wait_until(lambda its=key: adder.zscore(its, "job") is not None, 5, f"{key} has its job")
+
+    def test_nothing_is_taken_by_pops_behind_the_wait_of_a_client_that_has_gone(self):
+        client = self.client(0)
+        client.rpush("full", "a", "b", "c")
+        with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as gone:
+            gone.sendall(b"BLPOP empty 0\r\nBLPOP full 0\r\nBLMOVE full to LEFT LEFT 0\r\nBLPOP empty 0\r\nPING\r\n")
+            self.wait_blocked(1)
+            gone.shutdown(socket.SHUT_WR)  # a node can't tell this from a close
+            with gone.makefile("rb") as replies:
+                self.assertEqual(replies.read(), b"*-1\r\n" * 4 + b"+PONG\r\n")
+        self.assertEqual(client.lrange("full", 0, -1), ["a", "b", "c"])
+
+    def test_who_sends_no_more_gets_what_is_there_and_does_not_wait(self):
+        self.client(0).rpush("full", "a", "b")
+        with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as connection:
+            connection.sendall(b"BLPOP full 0\r\n" * 3)
+            connection.shutdown(socket.SHUT_WR)
+            with connection.makefile("rb") as replies:
+                self.assertEqual(replies.read().split(), b"*2 $4 full $1 a *2 $4 full $1 b *-1".split())
+
+    def test_a_transaction_over_several_partitions_wakes_once_it_is_whole(self):
+        for number in range(3):
+            waiter = self.waiter(number, "BLPOP", "jobs", 0)
+            self.wait_blocked(1)
+            queue = self.client(1).pipeline().rpush("jobs", "first")
+            for other in range(20):
+                queue.incr(f"other:{other}").ping()  # each waits for the one before
+            queue.lset("jobs", 0, "last").llen("jobs")
+            self.assertEqual(queue.execute()[-1], 1)
+            self.assertEqual(self.answer_of(waiter, 3), ("jobs", "last"))
+
+    def test_a_transaction_wakes_once_it_is_whole_in_another_database(self):
+        with redis.Redis(port=self.cluster.ports[0], db=1, socket_timeout=30) as other, \
+                concurrent.futures.ThreadPoolExecutor() as pool:
+            for bring in ("MOVE jobs 1", "COPY jobs jobs DB 1"):
+                waiter = pool.submit(other.blpop, "jobs", 20)
+                self.wait_blocked(1)
+                queue = self.client(1).pipeline().rpush("jobs", "job").execute_command(*bring.split())
+                for number in range(20):
+                    queue.incr(f"other:{number}").ping()
+                self.assertEqual(queue.select(1).llen("jobs").execute()[-1], 1, bring)
+                self.assertEqual(waiter.result(), (b"jobs", b"job"))
+
+    def test_a_move_between_partitions_that_is_cut_short_leaves_its_element_in_a_list(self):
+        def keys_at(node, name):
+            keys = (f"{name}:{number}" for number in itertools.count())
+            return itertools.islice((key for key in keys if self.serving(key) == node), 8)
+
+        def move_all(source, destination):
+            with contextlib.suppress(redis.ConnectionError), redis.Redis(port=self.cluster.ports[2]) as mover:
+                while mover.lmove(source, destination):
+                    pass
+
+        client, jobs = self.client(0), {str(number) for number in range(2000)}
+        pairs = list(zip(keys_at(0, "from"), keys_at(1, "to")))
+        for source, _ in pairs:
+            client.rpush(source, *jobs)
+        movers = [threading.Thread(target=move_all, args=pair) for pair in pairs * 2]
+        for mover in movers:
+            mover.start()
+        wait_until(lambda: all(client.llen(destination) for _, destination in pairs), 30, "all move")
+        self.cluster.nodes[2].kill()
+        for mover in movers:
+            mover.join()
+        for number, (source, destination) in enumerate(pairs):
+            if number % 2 == 0:
+                client.rename(source, source := f"renamed:{number}")
+            self.assertEqual({*client.lrange(source, 0, -1), *client.lrange(destination, 0, -1)}, jobs)
+        for source, destination in pairs[1::2]:
+            taken = set(client.lpop(source, len(jobs)))
+            pops = client.pipeline(transaction=False).lpop(source).lpop(source).lpop(source).execute()
+            taken.update(job for job in pops if job is not None)
+            while client.exists(source):  # what the dead node had borrowed
+                taken.add(client.blpop(source, 30)[1])
+            self.assertEqual({*taken, *client.lrange(destination, 0, -1)}, jobs)
 
     def test_client_unblock(self):
         client = self.client(0)
