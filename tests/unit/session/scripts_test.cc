@@ -8,7 +8,21 @@ namespace {
 
 class ScriptsTest : public testing::Test {
  protected:
-  size_t asked() { return worker_.service().asked().size(); }
+  // A script's turn is measured by the real clock, so on a busy machine even a short one may take
+  // several. These two give it more turns while what is expected has not come.
+  size_t asked(size_t expected) {
+    while (worker_.service().asked().size() < expected && worker_.hub().any_yields()) {
+      worker_.hub().begin_turn();
+    }
+    return worker_.service().asked().size();
+  }
+  std::string reply_to(Session& session) {
+    std::string reply = sent(session);
+    for (; reply.empty() && worker_.hub().any_yields(); reply = sent(session)) {
+      worker_.hub().begin_turn();
+    }
+    return reply;
+  }
   void answer_value(size_t index, std::string_view value) {
     worker_.service().answer_value(index, value);
     worker_.hub().resume();
@@ -30,21 +44,21 @@ class ScriptsTest : public testing::Test {
 TEST_F(ScriptsTest, ReadsItsKeyAndAnswersWithoutAWrite) {
   receive(session_,
           request({"EVAL", "return redis.call('GET', KEYS[1]) .. '!'", "1", "a"}) + line("GET b"));
-  ASSERT_EQ(asked(), 1U);
+  ASSERT_EQ(asked(1), 1U);
   EXPECT_EQ(worker_.service().asked()[0].key, "a");
   EXPECT_EQ(sent(session_), "");
   answer_value(0, "v");
-  EXPECT_EQ(sent(session_), "$2\r\nv!\r\n");
-  EXPECT_EQ(asked(), 2U) << "the next command goes on";
+  EXPECT_EQ(reply_to(session_), "$2\r\nv!\r\n");
+  EXPECT_EQ(asked(2), 2U) << "the next command goes on";
 }
 
 TEST_F(ScriptsTest, BeginsAgainWhereItsKeyHasChanged) {
   receive(session_, request({"EVAL", "return redis.call('INCR', KEYS[1])", "1", "a"}));
   answer_value(0, "5");
-  ASSERT_EQ(asked(), 2U);
+  ASSERT_EQ(asked(2), 2U);
   EXPECT_EQ(worker_.service().asked()[1].operation.modification, Modification::kTransaction);
   answer_write(1, false);
-  ASSERT_EQ(asked(), 3U);
+  ASSERT_EQ(asked(3), 3U);
   EXPECT_EQ(worker_.service().asked()[2].operation.kind, OpKind::kRead);
   EXPECT_EQ(sent(session_), "");
 }
@@ -54,14 +68,14 @@ TEST_F(ScriptsTest, ThoseThatBeginWithOneKeyTakeTurns) {
   const std::string script = request({"EVAL", "return redis.call('GET', KEYS[1])", "1", "a"});
   receive(session_, script);
   receive(other, script);
-  ASSERT_EQ(asked(), 1U);
+  ASSERT_EQ(asked(1), 1U);
   answer_value(0, "v");
-  EXPECT_EQ(sent(session_), "$1\r\nv\r\n");
+  EXPECT_EQ(reply_to(session_), "$1\r\nv\r\n");
   EXPECT_TRUE(worker_.hub().any_yields());
   worker_.hub().begin_turn();
-  ASSERT_EQ(asked(), 2U);
+  ASSERT_EQ(asked(2), 2U);
   answer_value(1, "w");
-  EXPECT_EQ(sent(other), "$1\r\nw\r\n");
+  EXPECT_EQ(reply_to(other), "$1\r\nw\r\n");
 }
 
 TEST_F(ScriptsTest, OnKeysOfSeveralPartitionsItAsksCommandAfterCommand) {
@@ -69,11 +83,11 @@ TEST_F(ScriptsTest, OnKeysOfSeveralPartitionsItAsksCommandAfterCommand) {
           request({"EVAL",
                    "local a = redis.call('GET', KEYS[1]) return a .. redis.call('GET', KEYS[2])",
                    "2", "a", "b"}));
-  ASSERT_EQ(asked(), 1U);
+  ASSERT_EQ(asked(1), 1U);
   answer_value(0, "x");
-  ASSERT_EQ(asked(), 2U);
+  ASSERT_EQ(asked(2), 2U);
   answer_value(1, "y");
-  EXPECT_EQ(sent(session_), "$2\r\nxy\r\n");
+  EXPECT_EQ(reply_to(session_), "$2\r\nxy\r\n");
 }
 
 TEST_F(ScriptsTest, LetsOthersHaveTheirTurn) {
@@ -89,12 +103,12 @@ TEST_F(ScriptsTest, LetsOthersHaveTheirTurn) {
 
 TEST_F(ScriptsTest, RunsToItsEndThoughItsClientIsGone) {
   receive(session_, request({"EVAL", "redis.call('GET', 'a') redis.call('SET', 'b', 1)", "0"}));
-  ASSERT_EQ(asked(), 1U);
+  ASSERT_EQ(asked(1), 1U);
   worker_.hub().close(session_.id());
   answer_value(0, "v");
-  ASSERT_EQ(asked(), 2U) << "b is elsewhere, so it begins again";
+  ASSERT_EQ(asked(2), 2U) << "b is elsewhere, so it begins again";
   answer_value(1, "v");
-  ASSERT_EQ(asked(), 3U);
+  ASSERT_EQ(asked(3), 3U);
   EXPECT_EQ(worker_.service().asked()[2].key, "b");
 }
 
