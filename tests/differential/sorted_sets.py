@@ -1,5 +1,7 @@
 """Random commands of sorted sets, for Commands to choose among."""
 
+import re
+
 from differential.replies import in_order
 
 SCORES = [b"0", b"1", b"2", b"2", b"-1", b"3.5", b"1e3", b"inf", b"-inf", b"0.1", b"nan", b"x", b"",
@@ -12,6 +14,17 @@ INDEXES = [b"0", b"-1", b"1", b"2", b"-3", b"100", b"-100", b"x"]
 
 def exactly(reply):
     return reply
+
+
+def with_exponents(page):
+    """Redis's ZSCAN writes a whole score of 18 or 19 digits in full or with an exponent, by how it stores the set."""
+    kind, content = page
+    if kind != b"*" or not isinstance(content, list) or len(content) != 2:
+        return page
+    cursor, (list_kind, items) = content
+    items = [(its, b"%.17g" % int(text) if place % 2 == 1 and re.fullmatch(rb"-?\d{18,19}", text) else text)
+             for place, (its, text) in enumerate(items)]
+    return (kind, [cursor, (list_kind, items)])
 
 
 class SortedSetCommands:
@@ -129,4 +142,4 @@ class SortedSetCommands:
         return [b"ZRANDMEMBER", self._key(), b"1000"], in_order
 
     def make_zscan(self):
-        return [b"ZSCAN", self._key(), b"0", b"COUNT", b"1000"], self._pairs_page
+        return [b"ZSCAN", self._key(), b"0", b"COUNT", b"1000"], lambda reply: self._pairs_page(with_exponents(reply))
