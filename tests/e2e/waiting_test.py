@@ -241,6 +241,18 @@ class WaitingTest(unittest.TestCase):
                 self.assertEqual(replies.read(), b"*-1\r\n" * 4 + b"+PONG\r\n")
         self.assertEqual(client.lrange("full", 0, -1), ["a", "b", "c"])
 
+    def test_a_group_gives_nothing_to_a_read_behind_the_wait_of_a_client_that_has_gone(self):
+        client = self.client(0)
+        client.xgroup_create("feed", "group", mkstream=True)
+        entry = client.xadd("feed", {"a": "b"})
+        with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as gone:
+            gone.sendall(b"BLPOP empty 0\r\nXREADGROUP GROUP group gone BLOCK 0 NOACK STREAMS feed >\r\n")
+            self.wait_blocked(1)
+            gone.shutdown(socket.SHUT_WR)
+            with gone.makefile("rb") as replies:
+                self.assertEqual(replies.read(), b"*-1\r\n" * 2)
+        self.assertEqual(client.xreadgroup("group", "next", {"feed": ">"}), [["feed", [(entry, {"a": "b"})]]])
+
     def test_who_sends_no_more_gets_what_is_there_and_does_not_wait(self):
         self.client(0).rpush("full", "a", "b")
         with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as connection:
