@@ -41,7 +41,7 @@ class MemoryEngine : public Engine {
     return Status();
   }
 
-  TryGet try_get(std::string_view key, PinnedValue* value) override {
+  [[gnu::flatten]] TryGet try_get(std::string_view key, PinnedValue* value) override {
     value->reset();
     const Record record = index_.find(key);
     if (record == nullptr) {
@@ -103,7 +103,6 @@ class MemoryEngine : public Engine {
       const OrderedIndex::Erased erased =
           index_.erase_in_chunk(index_.lower_bound(begin), end, &done);
       data_bytes_ -= erased.data_bytes;
-      block_bytes_ -= erased.block_bytes;
     }
     return Status();
   }
@@ -112,7 +111,7 @@ class MemoryEngine : public Engine {
     EngineStats stats;
     stats.records = index_.size();
     stats.data_bytes = data_bytes_;
-    stats.memory_bytes = block_bytes_ + index_.memory_bytes();
+    stats.memory_bytes = index_.records().block_bytes() + index_.memory_bytes();
     return stats;
   }
 
@@ -131,34 +130,32 @@ class MemoryEngine : public Engine {
   }
 
   // False when memory is out; the key keeps its old value then.
-  bool put_record(std::string_view key, std::string_view value) {
+  [[gnu::flatten]] bool put_record(std::string_view key, std::string_view value) {
     const OrderedIndex::Position position = index_.lower_bound(key);
     if (position.found) {
       const Record old = index_.at(position);
       const std::size_t old_value_bytes = view_record(old).value.size();
       if (!overwrite_in_place(old, value)) {
-        const Record fresh = make_record(key, value);
+        const Record fresh = index_.records().make(key, value);
         if (fresh == nullptr) {
           return false;
         }
-        block_bytes_ += block_bytes(fresh) - block_bytes(old);
-        free_record(index_.replace(position, fresh));
+        index_.records().free(index_.replace(position, fresh));
       }
       data_bytes_ += value.size() - old_value_bytes;
       return true;
     }
-    const Record fresh = make_record(key, value);
+    const Record fresh = index_.records().make(key, value);
     if (fresh == nullptr) {
       return false;
     }
     try {
       index_.insert(position, fresh);
     } catch (const std::bad_alloc&) {
-      free_record(fresh);
+      index_.records().free(fresh);
       return false;
     }
     data_bytes_ += key.size() + value.size();
-    block_bytes_ += block_bytes(fresh);
     return true;
   }
 
@@ -170,8 +167,7 @@ class MemoryEngine : public Engine {
     const Record record = index_.erase(position);
     const RecordView view = view_record(record);
     data_bytes_ -= view.key.size() + view.value.size();
-    block_bytes_ -= block_bytes(record);
-    free_record(record);
+    index_.records().free(record);
   }
 
   // Deletes always go through, so that a full engine can be emptied. The index is estimated, as
@@ -184,14 +180,14 @@ class MemoryEngine : public Engine {
         put_bytes += operation.key.size() + operation.value.size() + kOverheadBytesPerRecord;
       }
     }
-    const std::uint64_t held = block_bytes_ + index_.size() * kOverheadBytesPerRecord / 2;
+    const std::uint64_t held =
+        index_.records().block_bytes() + index_.size() * kOverheadBytesPerRecord / 2;
     return put_bytes != 0 && held + put_bytes > memory_bytes_max_;
   }
 
   OrderedIndex index_;
   const std::uint64_t memory_bytes_max_;
   std::uint64_t data_bytes_ = 0;
-  std::uint64_t block_bytes_ = 0;
 };
 
 }  // namespace

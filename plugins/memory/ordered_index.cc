@@ -14,6 +14,7 @@ constexpr std::ptrdiff_t kCacheLineBytes = 64;
 // Twice two and a half standard deviations of the guess among 500 chunks and 90 entries.
 constexpr std::size_t kFirstsWindow = 16;
 constexpr std::size_t kEntriesWindow = 24;
+constexpr std::size_t kAtOnce = 16;  // keys that are brought near together
 
 // Shorter keys are filled up with zeros.
 std::uint64_t prefix_of(std::string_view key) {
@@ -45,7 +46,8 @@ std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t hi
 
 // The first index whose number is not below `value`, by doubling strides outwards from `guess`.
 template <typename NumberAt>
-std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value, NumberAt number_at) {
+[[gnu::noinline]] std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value,
+                                     NumberAt number_at) {
   std::size_t low = 0;
   std::size_t high = count;
   if (number_at(guess) < value) {
@@ -174,10 +176,13 @@ std::size_t settle_by_key(std::size_t candidate,
 OrderedIndex::OrderedIndex() = default;
 
 OrderedIndex::~OrderedIndex() {
+  if (!records_.any_large()) {
+    return;
+  }
   for (Group& group : groups_) {
     for (Chunk& chunk : group.chunks) {
       for (Entry& entry : chunk) {
-        free_record(entry.record);
+        records_.free(entry.record);
       }
     }
   }
@@ -211,54 +216,39 @@ std::size_t OrderedIndex::guess_entry(std::size_t group, std::size_t chunk,
   return interpolate(prefix, in.firsts[chunk], next, entries.size());
 }
 
+// The hint holds where the entries around it say so, also of a key that is not there.
 OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
+  const std::uint64_t prefix = prefix_of(key);
+  const Hint& hint = hint_slot(prefix);
+  if (hint.prefix == prefix && hint.layout == layout_) {
+    const Chunk& entries = groups_[hint.group].chunks[hint.chunk];
+    const std::size_t entry = hint.entry;
+    if (entry <= entries.size() && (entry == 0 || entries[entry - 1].prefix < prefix)) {
+      if (entry == entries.size() || entries[entry].prefix > prefix) {
+        return {hint.group, hint.chunk, entry, false};
+      }
+      if (record_key(entries[entry].record) == key) {
+        return {hint.group, hint.chunk, entry, true};
+      }
+    }
+  }
+  return search(prefix, key);
+}
+
+[[gnu::noinline, gnu::flatten]] OrderedIndex::Position OrderedIndex::search(
+    std::uint64_t prefix, std::string_view key) const {
   Position position;
   if (groups_.empty()) {
     return position;
   }
-  const std::uint64_t prefix = prefix_of(key);
-  const Hint& hint = hint_slot(prefix);
-  if (hint.prefix == prefix && hint.layout == layout_) {
-    position.group = hint.group;
-    position.chunk = hint.chunk;
-    return lower_bound_in_chunk(position, prefix, key, hint.entry);
-  }
   position.group = group_of(prefix, key);
   position.chunk = chunk_of(position.group, prefix, key);
-  position = lower_bound_in_chunk(position, prefix, key,
-                                  guess_entry(position.group, position.chunk, prefix));
-  remember(prefix, position);
-  return position;
-}
-
-// Keeps where a prefix is, unless a chunk begins with it: then its keys may lie in two chunks.
-void OrderedIndex::remember(std::uint64_t prefix, const Position& position) const {
-  const Group& in = groups_[position.group];
-  const bool shared =
-      in.firsts[position.chunk] == prefix ||
-      (position.chunk + 1 < in.firsts.size() ? in.firsts[position.chunk + 1] == prefix
-                                             : position.group + 1 < group_firsts_.size() &&
-                                                   group_firsts_[position.group + 1] == prefix);
-  if (!shared) {
-    hint_slot(prefix) = Hint{prefix, layout_, static_cast<std::uint32_t>(position.group),
-                             static_cast<std::uint16_t>(position.chunk),
-                             static_cast<std::uint16_t>(position.entry)};
-  }
-}
-
-OrderedIndex::Position OrderedIndex::lower_bound_in_chunk(Position position, std::uint64_t prefix,
-                                                          std::string_view key,
-                                                          std::size_t guess) const {
   const Chunk& entries = groups_[position.group].chunks[position.chunk];
   const Entry* data = entries.data();
   const std::size_t count = entries.size();
-  // Also of a key that is not there: the place where it would be is remembered, too.
-  const bool guessed = guess <= count && (guess == count || data[guess].prefix >= prefix) &&
-                       (guess == 0 || data[guess - 1].prefix < prefix);
   std::size_t low =
-      guessed ? guess
-              : lower_bound_near<kEntriesWindow>(std::min(guess, count - 1), count, prefix,
-                                                 [data](std::size_t i) { return data[i].prefix; });
+      lower_bound_near<kEntriesWindow>(guess_entry(position.group, position.chunk, prefix), count,
+                                       prefix, [data](std::size_t i) { return data[i].prefix; });
   if (low < count && data[low].prefix == prefix) {
     __builtin_prefetch(data[low].record + kCacheLineBytes);
     int order = key.compare(record_key(data[low].record));
@@ -279,7 +269,23 @@ OrderedIndex::Position OrderedIndex::lower_bound_in_chunk(Position position, std
     position.found = order == 0;
   }
   position.entry = low;
+  remember(prefix, position);
   return position;
+}
+
+// Keeps where a prefix is, unless a chunk begins with it: then its keys may lie in two chunks.
+void OrderedIndex::remember(std::uint64_t prefix, const Position& position) const {
+  const Group& in = groups_[position.group];
+  const bool shared =
+      in.firsts[position.chunk] == prefix ||
+      (position.chunk + 1 < in.firsts.size() ? in.firsts[position.chunk + 1] == prefix
+                                             : position.group + 1 < group_firsts_.size() &&
+                                                   group_firsts_[position.group + 1] == prefix);
+  if (!shared) {
+    hint_slot(prefix) = Hint{prefix, layout_, static_cast<std::uint32_t>(position.group),
+                             static_cast<std::uint16_t>(position.chunk),
+                             static_cast<std::uint16_t>(position.entry)};
+  }
 }
 
 Record OrderedIndex::find(std::string_view key) const {
@@ -287,16 +293,14 @@ Record OrderedIndex::find(std::string_view key) const {
   return position.found ? at(position) : nullptr;
 }
 
-// In two passes, because a record's address is known only once its entry is loaded.
 void OrderedIndex::prefetch(std::span<const std::string_view> keys) const {
-  constexpr std::size_t kAtOnce = 16;
-  while (keys.size() > kAtOnce) {
-    prefetch(keys.first(kAtOnce));
-    keys = keys.subspan(kAtOnce);
+  for (std::size_t i = 0; i < keys.size() && !groups_.empty(); i += kAtOnce) {
+    prefetch_few(keys.subspan(i, std::min(kAtOnce, keys.size() - i)));
   }
-  if (groups_.empty()) {
-    return;
-  }
+}
+
+// In two passes, because a record's address is known only once its entry is loaded.
+[[gnu::flatten]] void OrderedIndex::prefetch_few(std::span<const std::string_view> keys) const {
   struct Search {
     Position position;
     std::size_t guess;
@@ -347,7 +351,7 @@ bool OrderedIndex::normalize(Position* position) const {
   return position->group < groups_.size();
 }
 
-void OrderedIndex::insert(Position position, Record record) {
+[[gnu::noinline]] void OrderedIndex::insert(Position position, Record record) {
   const Entry fresh{prefix_of(record_key(record)), record};
   if (groups_.empty()) {
     Group group;
@@ -378,7 +382,7 @@ Record OrderedIndex::replace(Position position, Record record) {
 
 // Splits a full chunk in halves; at the end of the order it leaves the full one and begins anew,
 // so that ascending inserts fill their chunks.
-OrderedIndex::Position OrderedIndex::split(Position position) {
+[[gnu::noinline]] OrderedIndex::Position OrderedIndex::split(Position position) {
   if (groups_[position.group].chunks.size() == kGroupChunksMax) {
     split_group(position.group);
     const std::size_t half = groups_[position.group].chunks.size();
@@ -465,8 +469,7 @@ OrderedIndex::Erased OrderedIndex::erase_in_chunk(Position position, std::string
       break;
     }
     erased.data_bytes += view.key.size() + view.value.size();
-    erased.block_bytes += block_bytes(entries[last].record);
-    free_record(entries[last].record);
+    records_.free(entries[last].record);
   }
   erased.records = last - position.entry;
   size_ -= erased.records;

@@ -67,7 +67,6 @@ class OrderedIndex {
   struct Erased {
     std::size_t records = 0;
     std::size_t data_bytes = 0;
-    std::size_t block_bytes = 0;
   };
   Erased erase_in_chunk(Position position, std::string_view end, bool* done);
 
@@ -81,6 +80,10 @@ class OrderedIndex {
   // Calls visit(record) in order from `begin`'s place on until it returns false.
   template <typename Visit>
   void walk(Position begin, Visit&& visit) const;
+
+  // Where its records come from.
+  Records& records() { return records_; }
+  const Records& records() const { return records_; }
 
   std::size_t size() const { return size_; }
   // Of the index alone, records not counted.
@@ -112,6 +115,7 @@ class OrderedIndex {
   std::size_t chunk_of(std::size_t group, std::uint64_t prefix, std::string_view key) const;
   std::size_t guess_entry(std::size_t group, std::size_t chunk, std::uint64_t prefix) const;
 
+  void prefetch_few(std::span<const std::string_view> keys) const;
   Position split(Position position);
   void split_group(std::size_t group);
   void insert_chunk(std::size_t group, std::size_t chunk, Chunk&& fresh);
@@ -130,15 +134,15 @@ class OrderedIndex {
     std::uint16_t chunk = 0;
     std::uint16_t entry = 0;
   };
-  static constexpr std::size_t kHints = 64;
+  static constexpr std::size_t kHints = 256;
 
   Hint& hint_slot(std::uint64_t prefix) const {
-    return hints_[(prefix * 0x9e3779b97f4a7c15ULL) >> 58];
+    return hints_[(prefix * 0x9e3779b97f4a7c15ULL) >> 56];
   }
   void remember(std::uint64_t prefix, const Position& position) const;
-  Position lower_bound_in_chunk(Position position, std::uint64_t prefix, std::string_view key,
-                                std::size_t guess) const;
+  Position search(std::uint64_t prefix, std::string_view key) const;
 
+  Records records_;
   boost::container::vector<std::uint64_t> group_firsts_;
   boost::container::vector<Group> groups_;
   std::size_t size_ = 0;

@@ -1,7 +1,15 @@
 #include "plugins/memory/record.h"
 
+#include <malloc.h>
+
+#include <cstdlib>
+
 namespace kindred::plugins::memory {
 namespace {
+
+bool is_small(std::size_t record_bytes) {
+  return record_bytes <= BlockPool::kBlockBytesMax;
+}
 
 // The allocator's blocks are multiples of 16 less its own word: asking for all of one makes the
 // rest ours to grow into.
@@ -10,15 +18,33 @@ std::size_t whole_block(std::size_t bytes) {
   return (bytes + sizeof(std::size_t) + kStep - 1) / kStep * kStep - sizeof(std::size_t);
 }
 
+std::size_t bytes_before_value(const char* record) {
+  return static_cast<std::size_t>(view_record(record).value.data() - record);
+}
+
+std::size_t bytes_of(const char* record) {
+  return bytes_before_value(record) + view_record(record).value.size();
+}
+
+// The allocator's own word included.
+std::size_t large_block_bytes(Record record) {
+  return ::malloc_usable_size(record) + sizeof(std::size_t);
+}
+
 }  // namespace
 
-Record make_record(std::string_view key, std::string_view value) {
+Record Records::make(std::string_view key, std::string_view value) {
   const bool short_key = key.size() <= kShortKeyBytesMax;
-  const std::size_t header_bytes = short_key ? 5 : 9;
-  const auto record =
-      static_cast<Record>(std::malloc(whole_block(header_bytes + key.size() + value.size())));
+  const std::size_t bytes = (short_key ? 5 : 9) + key.size() + value.size();
+  const Record record =
+      is_small(bytes) ? small_.take(bytes) : static_cast<Record>(std::malloc(whole_block(bytes)));
   if (record == nullptr) {
     return nullptr;
+  }
+  if (is_small(bytes)) {
+    small_bytes_ += BlockPool::block_bytes(bytes);
+  } else {
+    large_bytes_ += large_block_bytes(record);
   }
   char* cursor = record;
   *cursor++ = static_cast<char>(short_key ? key.size() : kLongKeyMark);
@@ -37,18 +63,35 @@ Record make_record(std::string_view key, std::string_view value) {
   return record;
 }
 
+void Records::free(Record record) {
+  if (const std::size_t bytes = bytes_of(record); is_small(bytes)) {
+    small_bytes_ -= BlockPool::block_bytes(bytes);
+    small_.give_back(record);
+  } else {
+    large_bytes_ -= large_block_bytes(record);
+    std::free(record);
+  }
+}
+
+// A record's size tells where its block is from, and of a small one how large that is.
 bool overwrite_in_place(Record record, std::string_view value) {
   const RecordView old = view_record(record);
-  char* value_at = const_cast<char*>(old.value.data());
-  const std::size_t used = static_cast<std::size_t>(value_at - record) + value.size();
-  const std::size_t block = ::malloc_usable_size(record);
-  if (used > block || (value.size() != old.value.size() && block > 64 && used < block / 2)) {
+  const std::size_t value_at = bytes_before_value(record);
+  const std::size_t before = value_at + old.value.size();
+  const std::size_t after = value_at + value.size();
+  if (is_small(before) || is_small(after)) {
+    if (BlockPool::block_bytes(before) != BlockPool::block_bytes(after)) {
+      return false;
+    }
+  } else if (const std::size_t block = ::malloc_usable_size(record);
+             after > block || after < block / 2) {
     return false;
   }
   const auto value_size = static_cast<std::uint32_t>(value.size());
-  std::memcpy(value_at - old.key.size() - sizeof(value_size), &value_size, sizeof(value_size));
+  std::memcpy(record + value_at - old.key.size() - sizeof(value_size), &value_size,
+              sizeof(value_size));
   if (!value.empty()) {
-    std::memmove(value_at, value.data(), value.size());
+    std::memmove(record + value_at, value.data(), value.size());
   }
   return true;
 }

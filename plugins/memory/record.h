@@ -5,17 +5,16 @@
 // Five bytes of header for the usual key; sizes are in the machine's byte order.
 #pragma once
 
-#include <malloc.h>
-
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <cstring>
 #include <string_view>
 
+#include "plugins/memory/block_pool.h"
+
 namespace kindred::plugins::memory {
 
-// Not owning: whoever holds it in a container calls free_record.
+// Not owning: whoever holds it in a container calls Records::free.
 using Record = char*;
 
 inline constexpr std::size_t kShortKeyBytesMax = 254;
@@ -44,20 +43,25 @@ inline std::string_view record_key(const char* record) {
   return view_record(record).key;
 }
 
-// What the allocator gave for the block, its own word included.
-inline std::size_t block_bytes(Record record) {
-  return ::malloc_usable_size(record) + sizeof(std::size_t);
-}
-
-// Null when memory is out.
-Record make_record(std::string_view key, std::string_view value);
-
-// True when the new value fits into the block and leaves less than half of it unused; `value` may
-// be the record's own.
+// True when the new value fits into the block and leaves little of it unused; `value` may be the
+// record's own.
 bool overwrite_in_place(Record record, std::string_view value);
 
-inline void free_record(Record record) {
-  std::free(record);
-}
+// Makes and frees records. Small ones end with it; large ones have to be freed before.
+class Records {
+ public:
+  // Null when memory is out.
+  Record make(std::string_view key, std::string_view value);
+  void free(Record record);
+
+  bool any_large() const { return large_bytes_ != 0; }
+  // Of the blocks that records have.
+  std::size_t block_bytes() const { return small_bytes_ + large_bytes_; }
+
+ private:
+  BlockPool small_;
+  std::size_t small_bytes_ = 0;
+  std::size_t large_bytes_ = 0;
+};
 
 }  // namespace kindred::plugins::memory

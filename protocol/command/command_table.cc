@@ -59,7 +59,7 @@ uint64_t hash_of(const NameKey& key) {
 // Open addressing; at least seven of eight slots are free.
 class CommandIndex {
  public:
-  CommandIndex() {
+  [[gnu::noinline]] CommandIndex() {
     for (const auto family : command_families()) {
       for (const CommandSpec& spec : family) {
         commands_.push_back(&spec);
@@ -126,7 +126,7 @@ std::span<const CommandSpec* const> all_commands() {
   return command_index().commands();
 }
 
-const CommandSpec* find_command(std::string_view name) {
+[[gnu::flatten]] const CommandSpec* find_command(std::string_view name) {
   return command_index().find(name);
 }
 

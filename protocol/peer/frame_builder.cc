@@ -27,7 +27,7 @@ FrameBuilder& FrameBuilder::operator=(FrameBuilder&& other) noexcept {
   return *this;
 }
 
-bool FrameBuilder::append(const Message& message) {
+[[gnu::flatten]] bool FrameBuilder::append(const Message& message) {
   if (is_finished_) {
     clear();
   }
@@ -41,7 +41,9 @@ bool FrameBuilder::append(const Message& message) {
   if (needed > bytes_max) {
     return false;
   }
-  reserve(needed);
+  if (needed > capacity_) [[unlikely]] {
+    grow(needed);
+  }
   char* const end = store_message(buffer_.get() + begin, message);
   size_ = static_cast<size_t>(end - buffer_.get());
   ++message_count_;
@@ -69,7 +71,7 @@ LargeFrame FrameBuilder::finish_shared(const FrameOrigin& origin) {
   return frame;
 }
 
-void FrameBuilder::clear() {
+[[gnu::noinline]] void FrameBuilder::clear() {
   if (capacity_ > kRetainedBytes) {
     buffer_.reset();
     capacity_ = 0;
@@ -79,10 +81,7 @@ void FrameBuilder::clear() {
   is_finished_ = false;
 }
 
-void FrameBuilder::reserve(size_t bytes) {
-  if (bytes <= capacity_) {
-    return;
-  }
+[[gnu::noinline]] void FrameBuilder::grow(size_t bytes) {
   const size_t capacity = std::max({bytes, capacity_ + capacity_ / 2, kFirstCapacity});
   auto fresh = std::make_unique_for_overwrite<char[]>(capacity);
   if (size_ > 0) {

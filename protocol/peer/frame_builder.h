@@ -42,7 +42,7 @@ class FrameBuilder {
   static constexpr size_t kRetainedBytes = size_t{1} << 20;
 
  private:
-  void reserve(size_t bytes);
+  void grow(size_t bytes);
 
   std::unique_ptr<char[]> buffer_;
   size_t capacity_ = 0;

@@ -557,11 +557,11 @@ bool can_be_sent(const Message& message) {
 
 size_t message_bytes_max(const Message& message) {
   return kMessageHeaderBytes + kFixedBytesMax +
-         std::visit([](const auto& typed) { return variable_bytes(typed); }, message);
+         visit_message([](const auto& typed) { return variable_bytes(typed); }, message);
 }
 
 char* store_message(char* to, const Message& message) {
-  return std::visit(
+  return visit_message(
       [to](const auto& typed) {
         char* const body = to + kMessageHeaderBytes;
         char* const end = store_body(body, typed);

@@ -82,10 +82,10 @@ void MessageReader::start(const Frame& frame) {
   }
 }
 
-const Message* MessageReader::next() {
+[[gnu::flatten]] const Message* MessageReader::next() {
   for (; messages_left_ > 0; --messages_left_) {
     const uint8_t kind = payload_.u8();
-    ByteReader body(payload_.raw(payload_.u32()));
+    const std::string_view body = payload_.raw(payload_.u32());
     if (!payload_.ok()) {
       return fail();
     }
@@ -108,7 +108,8 @@ const Message* MessageReader::fail() {
   return nullptr;
 }
 
-bool MessageReader::read_body(uint8_t kind, ByteReader& body) {
+bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
+  ByteReader body(bytes);
   switch (static_cast<MessageKind>(kind)) {
     case MessageKind::kReplicate:
       return read_replicate(body);
@@ -118,6 +119,14 @@ bool MessageReader::read_body(uint8_t kind, ByteReader& body) {
       return read_fetch(body);
     case MessageKind::kFetchReply:
       return read_fetch_reply(body);
+    default:
+      return read_rare_body(kind, bytes);
+  }
+}
+
+[[gnu::noinline]] bool MessageReader::read_rare_body(uint8_t kind, std::string_view bytes) {
+  ByteReader body(bytes);
+  switch (static_cast<MessageKind>(kind)) {
     case MessageKind::kPassOn:
       return read_pass_on(body);
     case MessageKind::kPassOnReply:
@@ -156,9 +165,10 @@ bool MessageReader::read_body(uint8_t kind, ByteReader& body) {
     case MessageKind::kWake:
       message_.emplace<Wake>().id = body.u64();
       return body.complete();
+    default:
+      is_known_ = false;
+      return false;
   }
-  is_known_ = false;
-  return false;
 }
 
 KeyRef MessageReader::key_of(std::string_view key) const {

@@ -37,7 +37,8 @@ class MessageReader {
 
  private:
   const Message* fail();
-  bool read_body(uint8_t kind, ByteReader& body);
+  bool read_body(uint8_t kind, std::string_view bytes);
+  bool read_rare_body(uint8_t kind, std::string_view bytes);
   bool read_replicate(ByteReader& body);
   bool read_replicate_ack(ByteReader& body);
   bool read_fetch(ByteReader& body);

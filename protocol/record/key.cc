@@ -114,11 +114,9 @@ KeyRef make_key(std::string_view key, const KeyPartitions& partitions) {
 }
 
 void encode_stored_key(const KeyRef& key, std::string* out) {
-  if (key.hint_for == 0 && key.key.size() < kLongLength) [[likely]] {
+  if (key.hint_for == 0 && key.key.size() < kLongLength &&
+      out->size() == kPositionBytes + 1 + key.key.size()) [[likely]] {
     // The same in a straight line: each request does it for each look into the engine.
-    if (const size_t size = kPositionBytes + 1 + key.key.size(); out->size() != size) {
-      out->resize(size);
-    }
     char* const to = out->data();
     *to = static_cast<char>(StoredKind::kRecord);
     store_be64(store_be16(to + 1, key.slot), key.hash);

@@ -27,12 +27,18 @@ std::string_view write_record(const KeyRef& key, const State& state, char* to) {
 }  // namespace
 
 void encode_record(const KeyRef& key, const State& state, std::string* out) {
+  out->resize(encode_record_in(key, state, out).size());
+}
+
+[[gnu::flatten]] std::string_view encode_record_in(const KeyRef& key, const State& state,
+                                                   std::string* room) {
   if (state.never_written()) {
-    out->clear();
-    return;
+    return {};
   }
-  out->resize(kRecordChecksumBytes + state_bytes_max(state));
-  out->resize(write_record(key, state, out->data()).size());
+  if (const size_t bytes = kRecordChecksumBytes + state_bytes_max(state); room->size() < bytes) {
+    room->resize(bytes);
+  }
+  return write_record(key, state, room->data());
 }
 
 std::string record_head(const State& state) {
@@ -80,9 +86,9 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   return Value::shared(block, seal_record(key, to, store_bytes(to + kRecordChecksumBytes, rest)));
 }
 
-bool decode_record(const KeyRef& key, std::string_view record, State* state) {
+[[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {
   if (record.empty()) {
-    *state = State{};
+    state->clear();
     return true;
   }
   return has_right_checksum(key, record) && load_state(record.substr(kRecordChecksumBytes), state);

@@ -15,6 +15,9 @@ inline constexpr size_t kRecordChecksumBytes = 4;
 /// its memory is used again, and keeping its length until the next call saves clearing it. A state
 /// never written is the empty record. Only key.hash is read of the key. Any thread.
 void encode_record(const KeyRef& key, const State& state, std::string* out);
+/// The same at the start of `room`, which grows where it has to and never shrinks.
+[[nodiscard]] std::string_view encode_record_in(const KeyRef& key, const State& state,
+                                                std::string* room);
 
 /// The same for a state with large values, in memory that can be shared. Not for one never written.
 /// Where the last value has room in front (Value::widened()), the record is made around it.

@@ -312,14 +312,13 @@ size_t state_bytes_max(const State& state) {
   return size;
 }
 
-char* store_state(char* to, const State& state) {
-  if (state.round != 0) {
-    *to++ = static_cast<char>(kFormatWithRound);
-    to = store_le(to, state.round);
-  }
-  if (char* const end = store_plain_register(to, state); end != nullptr) {
-    return end;
-  }
+namespace {
+
+[[gnu::noinline]] bool load_any_state(std::string_view bytes, State* state) {
+  return StateLoader(bytes, state).load();
+}
+
+[[gnu::noinline]] char* store_any_state(char* to, const State& state) {
   const size_t entry_count = state.context.vector().size();
   const size_t dot_count = state.context.dots().size();
   const size_t sibling_count = state.siblings.size();
@@ -350,6 +349,17 @@ char* store_state(char* to, const State& state) {
     to = store_bytes(to, sibling.value.bytes());
   }
   return to;
+}
+
+}  // namespace
+
+char* store_state(char* to, const State& state) {
+  if (state.round != 0) {
+    *to++ = static_cast<char>(kFormatWithRound);
+    to = store_le(to, state.round);
+  }
+  char* const end = store_plain_register(to, state);
+  return end != nullptr ? end : store_any_state(to, state);
 }
 
 uint64_t siblings_in_state(std::string_view bytes) {
@@ -384,7 +394,7 @@ bool load_state(std::string_view bytes, State* state) {
     }
   }
   state->round = round;
-  return load_plain_register(bytes, state) || StateLoader(bytes, state).load();
+  return load_plain_register(bytes, state) || load_any_state(bytes, state);
 }
 
 }  // namespace kindred

@@ -100,7 +100,7 @@ void RequestParser::begin_apart() {
 }
 
 // False where some of it, or of its line end, is still to come.
-bool RequestParser::finish_apart() {
+[[gnu::noinline]] bool RequestParser::finish_apart() {
   if (!arriving_->is_whole() || end_ - pos_ < 2) {
     return false;
   }
@@ -202,7 +202,7 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
          (!authenticated_ && bytes > kUnauthenticatedRequestBytes);
 }
 
-ParseStatus RequestParser::next(Request& request) {
+[[gnu::flatten]] ParseStatus RequestParser::next(Request& request) {
   if (failure_ != ParseStatus::kRequest) [[unlikely]] {
     return failure_;
   }
@@ -250,7 +250,7 @@ ParseStatus RequestParser::finish_request(Request& request) {
 }
 
 // What ends a request that is over-long anyway must not depend on how much of it arrived at once.
-ParseStatus RequestParser::refuse() {
+[[gnu::noinline]] ParseStatus RequestParser::refuse() {
   if (exceeds_request_limit(pos_ + scanned_ - begin_)) {
     return close_silently(kTooLongRequest);
   }
@@ -264,20 +264,20 @@ ParseStatus RequestParser::wait_for_more() {
   return ParseStatus::kNeedMore;
 }
 
-RequestParser::Step RequestParser::fail(std::string_view text) {
+[[gnu::noinline]] RequestParser::Step RequestParser::fail(std::string_view text) {
   error_text_ = "ERR Protocol error: ";
   error_text_ += text;
   failure_ = ParseStatus::kError;
   return Step::kFailed;
 }
 
-ParseStatus RequestParser::close_silently(std::string_view reason) {
+[[gnu::noinline]] ParseStatus RequestParser::close_silently(std::string_view reason) {
   error_text_ = reason;
   failure_ = ParseStatus::kCloseSilently;
   return failure_;
 }
 
-RequestParser::Step RequestParser::parse_inline() {
+[[gnu::noinline]] RequestParser::Step RequestParser::parse_inline() {
   char* const line = buffer_.get() + pos_;
   // A line is over-long when its first 64 KiB + 1 bytes hold no line feed, even if one follows in
   // the same read: the verdict must not depend on how the bytes were cut.
@@ -323,7 +323,7 @@ RequestParser::Step RequestParser::find_header_end(size_t& length) {
   return length + 2 <= available ? Step::kDone : Step::kNeedMore;
 }
 
-RequestParser::Step RequestParser::parse_length_line(int64_t& value) {
+[[gnu::noinline]] RequestParser::Step RequestParser::parse_length_line(int64_t& value) {
   const char* const line = buffer_.get() + pos_;
   size_t length = 0;
   const Step step = find_header_end(length);
@@ -364,7 +364,7 @@ RequestParser::Step RequestParser::parse_multibulk_length() {
   return Step::kDone;
 }
 
-RequestParser::Step RequestParser::parse_bulk_length(int64_t& length) {
+[[gnu::noinline]] RequestParser::Step RequestParser::parse_bulk_length(int64_t& length) {
   if (pos_ == end_) {
     return Step::kNeedMore;
   }

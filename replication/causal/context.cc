@@ -12,30 +12,15 @@ bool by_actor(const CausalContext::Entry& entry, ActorId actor) {
 
 }  // namespace
 
-Stamp CausalContext::stamp_of(ActorId actor) const {
-  for (const Entry& entry : vector_) {
-    if (entry.actor >= actor) {
-      return entry.actor == actor ? entry.stamp : 0;
-    }
-  }
-  return 0;
-}
-
 bool CausalContext::covers(const Dot& dot) const {
   return vector_covers(dot) || std::binary_search(dots_.begin(), dots_.end(), dot);
 }
 
-Stamp CausalContext::highest_stamp() const {
-  Stamp highest = dots_.empty() ? 0 : dots_.back().stamp;
-  for (const Entry& entry : vector_) {
-    highest = std::max(highest, entry.stamp);
-  }
-  return highest;
-}
-
 void CausalContext::raise(ActorId actor, Stamp stamp) {
   auto place = std::lower_bound(vector_.begin(), vector_.end(), actor, by_actor);
-  if (place == vector_.end() || place->actor != actor) {
+  if (place == vector_.end()) {
+    vector_.push_back(Entry{actor, stamp});
+  } else if (place->actor != actor) {
     vector_.insert(place, Entry{actor, stamp});
   } else {
     place->stamp = std::max(place->stamp, stamp);

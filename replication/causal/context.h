@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <span>
 #include <utility>
@@ -26,7 +27,11 @@ class CausalContext {
   /// Keeps the room it has: contexts of requests are reused, and most have no single dots.
   CausalContext& operator=(const CausalContext& other) {
     if (this != &other) {
-      vector_.assign(other.vector_.begin(), other.vector_.end());
+      if (vector_.size() == 1 && other.vector_.size() == 1) [[likely]] {
+        vector_.front() = other.vector_.front();
+      } else {
+        vector_.assign(other.vector_.begin(), other.vector_.end());
+      }
       if (!dots_.empty() || !other.dots_.empty()) {
         dots_.assign(other.dots_.begin(), other.dots_.end());
       }
@@ -48,11 +53,24 @@ class CausalContext {
   std::span<const Dot> dots() const { return {dots_.data(), dots_.size()}; }
 
   /// The vector's stamp for `actor`, 0 where it has none.
-  Stamp stamp_of(ActorId actor) const;
+  Stamp stamp_of(ActorId actor) const {
+    for (const Entry& entry : vector_) {
+      if (entry.actor >= actor) {
+        return entry.actor == actor ? entry.stamp : 0;
+      }
+    }
+    return 0;
+  }
   bool vector_covers(const Dot& dot) const { return stamp_of(dot.actor) >= dot.stamp; }
   bool covers(const Dot& dot) const;
   /// The highest stamp in vector and dots, 0 when empty.
-  Stamp highest_stamp() const;
+  Stamp highest_stamp() const {
+    Stamp highest = dots_.empty() ? 0 : dots_.back().stamp;
+    for (const Entry& entry : vector_) {
+      highest = std::max(highest, entry.stamp);
+    }
+    return highest;
+  }
 
   /// Raises the vector's entry for `actor` to at least `stamp`; drops dots that it then covers.
   void raise(ActorId actor, Stamp stamp);

@@ -86,17 +86,8 @@ uint64_t Lifetimes::element_dies_at_ms(const Sibling& sibling) const {
   return 0;
 }
 
-Stamp State::highest_stamp() const {
-  Stamp highest = std::max(context.highest_stamp(), floor.stamp);
-  return siblings.empty() ? highest : std::max(highest, siblings.back().dot.stamp);
-}
-
 bool State::is_newer_than(Stamp stamp) const {
   return highest_stamp() > stamp && (siblings.empty() || siblings.front().dot.stamp > stamp);
-}
-
-Dot State::highest_dot() const {
-  return siblings.empty() ? floor : std::max(floor, siblings.back().dot);
 }
 
 void State::own() {
@@ -159,10 +150,9 @@ State merge(const State& a, const State& b) {
   return result;
 }
 
-bool includes(const State& held, const State& incoming) {
-  if (incoming.floor > held.floor) {
-    return false;
-  }
+namespace {
+
+[[gnu::noinline]] bool includes_versions(const State& held, const State& incoming) {
   for (const CausalContext::Entry& entry : incoming.context.vector()) {
     if (held.context.stamp_of(entry.actor) < entry.stamp) {
       return false;
@@ -179,8 +169,6 @@ bool includes(const State& held, const State& incoming) {
   });
 }
 
-namespace {
-
 Digest digest_of_head(const CausalContext& context, const Dot& floor) {
   uint64_t sum = 0xd1b54a32d192ed03ULL + context.vector().size();
   for (const CausalContext::Entry& entry : context.vector()) {
@@ -193,6 +181,11 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
 }
 
 }  // namespace
+
+bool includes(const State& held, const State& incoming) {
+  return incoming.floor <= held.floor &&
+         (incoming.never_written() || includes_versions(held, incoming));
+}
 
 Digest digest(const State& state) {
   if (state.siblings.size() >= kManyElements) [[unlikely]] {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <span>
@@ -52,11 +53,16 @@ struct State {
   const Sibling* find(const Dot& dot) const;
   bool has_live_sibling(uint64_t now_ms) const;
   /// The highest stamp anywhere in the state: a write that extends it must stamp above this.
-  Stamp highest_stamp() const;
+  Stamp highest_stamp() const {
+    const Stamp highest = std::max(context.highest_stamp(), floor.stamp);
+    return siblings.empty() ? highest : std::max(highest, siblings.back().dot.stamp);
+  }
   /// Whether it was written since that stamp, and shows nothing that was written before.
   bool is_newer_than(Stamp stamp) const;
   /// The highest dot that a later read could show or that hides others: floor or sibling.
-  Dot highest_dot() const;
+  Dot highest_dot() const {
+    return siblings.empty() ? floor : std::max(floor, siblings.back().dot);
+  }
   /// Keeps borrowed values past the current step.
   void own();
   /// Makes it never written; keeps its memory.

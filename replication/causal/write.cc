@@ -26,16 +26,16 @@ void drop_registers_under_floor(State& state) {
 }
 
 void insert_sibling(State& state, const NewVersion& version, bool is_register) {
-  Sibling sibling;
+  const auto place =
+      std::lower_bound(state.siblings.begin(), state.siblings.end(), version.dot,
+                       [](const Sibling& other, const Dot& dot) { return other.dot < dot; });
+  Sibling& sibling = place == state.siblings.end() ? state.siblings.emplace_back()
+                                                   : *state.siblings.emplace(place);
   sibling.dot = version.dot;
   sibling.expire_at_ms = version.expire_at_ms;
   sibling.value = version.value;
   sibling.type = version.type;
   sibling.is_register = is_register;
-  auto place =
-      std::lower_bound(state.siblings.begin(), state.siblings.end(), version.dot,
-                       [](const Sibling& other, const Dot& dot) { return other.dot < dot; });
-  state.siblings.insert(place, std::move(sibling));
 }
 
 }  // namespace
@@ -117,7 +117,7 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
   drop_registers_under_floor(state);
 }
 
-void apply_register(State& state, const Dot& dot, const NewVersion* version) {
+[[gnu::flatten]] void apply_register(State& state, const Dot& dot, const NewVersion* version) {
   if (!KINDRED_BUG(set_covers_nothing)) {
     state.siblings.clear();
   }

@@ -88,6 +88,22 @@ struct ReadState {
   }
 };
 
+/// Keeps the others' order. False where it is not among them.
+template <typename Nodes>
+bool remove_node(Nodes& nodes, NodeId node) {
+  bool is_found = false;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    if (is_found) {
+      nodes[i - 1] = nodes[i];
+    }
+    is_found = is_found || nodes[i] == node;
+  }
+  if (is_found) {
+    nodes.pop_back();
+  }
+  return is_found;
+}
+
 /// A write under way (Writes), with the hints for owners that lack it (WriteHints).
 struct WriteState {
   enum class Phase : uint8_t {
@@ -242,14 +258,14 @@ struct CoordinatedOp {
       read.merged.clear();
       read.merged.siblings.shrink_to_fit();
     }
-    if (std::any_of(read.merged.siblings.begin(), read.merged.siblings.end(),
-                    [&](const Sibling& sibling) { return is_large(sibling.value); })) {
+    if (std::ranges::any_of(read.merged.siblings,
+                            [&](const Sibling& sibling) { return is_large(sibling.value); })) {
       read.merged.clear();
     }
   }
 
   /// Keeps what was asked for later steps.
-  void keep(const Operation& asked) {
+  [[gnu::noinline]] void keep(const Operation& asked) {
     if (&asked == &operation) {
       return;
     }

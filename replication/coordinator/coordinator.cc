@@ -23,7 +23,7 @@ MessageId message_id(const CoordinatedOp& op) {
 }
 
 /// Whether nodes of an earlier version can run it, too.
-bool can_run(PeerSkills skills, const Operation& operation) {
+[[gnu::noinline]] bool can_run(PeerSkills skills, const Operation& operation) {
   if (operation.modification == Modification::kTransaction) {
     TransactionProgram program;
     return !decode_program(operation.value.bytes(), &program) ||
@@ -62,41 +62,44 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
       cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}),
       batches_(core, {requests_, placing_, loads, turns, proposals, replica, repairs_}) {}
 
-void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
-  const auto refuse = [&](OutcomeCode code, uint8_t needed, uint8_t seen) {
-    Outcome refusal;
-    refusal.code = code;
-    refusal.needed = needed;
-    refusal.seen = seen;
-    requests_.answer(origin, std::move(refusal));
-  };
+[[gnu::noinline]] void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
+                                           uint8_t seen) {
+  Outcome refusal = failure(code);
+  refusal.needed = needed;
+  refusal.seen = seen;
+  requests_.answer(origin, std::move(refusal));
+}
+
+[[gnu::flatten]] void Coordinator::submit(const Origin& origin, const Operation& operation,
+                                          Now now) {
   if (!core_.has_cluster()) {
-    return refuse(OutcomeCode::kNoReplicas, 0, 0);
+    return refuse(origin, OutcomeCode::kNoReplicas);
   }
   if (core_.draining || requests_.size() >= core_.config.operations_max) {
     ++core_.metrics.overload_refusals;
     if (core_.draining && origin.passed_on()) {
       return requests_.refuse(origin);  // another replica may run it
     }
-    return refuse(OutcomeCode::kOverloaded, 0, 0);
+    return refuse(origin, OutcomeCode::kOverloaded);
   }
   const uint16_t partition = operation.key.partition;
   if (operation.kind == OpKind::kReadLocal && !origin.passed_on() &&
       core_.copies.at(partition).state == CopyState::kNone) {
-    return refuse(OutcomeCode::kNotAReplica, 0, 0);
+    return refuse(origin, OutcomeCode::kNotAReplica);
   }
   const PeerSkills skills = core_.shared_skills(partition);
   if (!skills.has_all() && !can_run(skills, operation)) {
-    return refuse(OutcomeCode::kMembersTooOld, 0, 0);
+    return refuse(origin, OutcomeCode::kMembersTooOld);
   }
   const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
   if (quorum.error != RuleError::kNone) {
-    return refuse(quorum.error == RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
+    return refuse(origin,
+                  quorum.error == RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
                                                             : OutcomeCode::kNoReplicas,
                   quorum.refused, core_.copies_of(partition));
   }
   if (quorum.write.durable > 0 && !core_.config.engine_can_sync && !is_read(operation.kind)) {
-    return refuse(OutcomeCode::kCannotSync, 0, 0);
+    return refuse(origin, OutcomeCode::kCannotSync);
   }
   CoordinatedOp& op = requests_.make();
   op.origin = origin;
@@ -177,7 +180,8 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
 }
 
 /// To a batch, or, of those that only take away, past it where owners are missing.
-void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, Now now) {
+[[gnu::noinline]] void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation,
+                                                 Now now) {
   if (operation.has_flag(op_flag::kBehindOthers) && core_.awaited.has_takers(operation.key.hash)) {
     return requests_.end(op, Outcome{}, now);
   }

@@ -57,6 +57,7 @@ class Coordinator : private RequestRunner {
  private:
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
+  void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   void begin_modify(CoordinatedOp& op, const Operation& operation, Now now);
   void take_epoch(CoordinatedOp& op, Now now);

@@ -9,9 +9,10 @@
 namespace kindred {
 
 LoadStatus OwnState::try_load(CoordinatedOp& op, State* state) {
-  if (op.home == 0) [[likely]] {
-    return loads_.try_load_one(op.key.ref(), state);
-  }
+  return op.home == 0 ? loads_.try_load_one(op.key.ref(), state) : try_load_hints(op, state);
+}
+
+[[gnu::noinline]] LoadStatus OwnState::try_load_hints(CoordinatedOp& op, State* state) {
   HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {
@@ -22,7 +23,7 @@ LoadStatus OwnState::try_load(CoordinatedOp& op, State* state) {
   return taken;
 }
 
-void OwnState::wait(const CoordinatedOp& op, Then then) {
+[[gnu::noinline]] void OwnState::wait(const CoordinatedOp& op, Then then) {
   const uint64_t id = op.id;
   if (op.home != 0) {
     return loads_.wait_for_hints(
@@ -74,7 +75,7 @@ ActorId OwnState::actor(const CoordinatedOp& op) const {
   return op.home == 0 ? core_.copies.at(op.key.partition()).actor : core_.hints.actor(ref(op));
 }
 
-bool OwnState::pass_own_proposal(const CoordinatedOp& op, bool may_wait) {
+[[gnu::noinline]] bool OwnState::pass_own_proposal(const CoordinatedOp& op, bool may_wait) {
   ActorId& own = core_.copies.at(op.key.partition()).actor;
   const GuardedKeys::Guard* guard = op.home == 0 ? core_.guarded.find(op.key.hash(), own) : nullptr;
   if (guard == nullptr || KINDRED_BUG(write_covers_own_proposal)) {
@@ -96,8 +97,8 @@ ActorId OwnState::actor_to_write(const CoordinatedOp& op) {
   return own;
 }
 
-Ack OwnState::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
-                       Durability durability) const {
+[[gnu::noinline]] Ack OwnState::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
+                                         Durability durability) const {
   Ack ack = core_.ack_of(target, op.key.partition(), durability);
   ack.node = holder;
   ack.is_primary = false;

@@ -87,6 +87,7 @@ class OwnState {
   Ack hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target, Durability durability) const;
 
  private:
+  LoadStatus try_load_hints(CoordinatedOp& op, State* state);
   LoadStatus take_hints(CoordinatedOp& op, HintsOfKey& hints) const;
 
   ShardCore& core_;

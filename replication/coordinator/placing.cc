@@ -81,7 +81,7 @@ void Placing::tick(Now now) {
 
 /// Any owner may run a read-modify-write; but those that meet at one node share a batch, and don't
 /// outrun each other. So all go to the first owner that is well.
-bool Placing::is_first_choice(const CoordinatedOp& op) const {
+[[gnu::noinline]] bool Placing::is_first_choice(const CoordinatedOp& op) const {
   for (const NodeId node : core_.owners(op.key.partition())) {
     if (node == core_.self) {
       return true;
@@ -94,7 +94,7 @@ bool Placing::is_first_choice(const CoordinatedOp& op) const {
 }
 
 /// The next owner to pass the request to, those that are silent last; 0: none.
-NodeId Placing::next_candidate(const CoordinatedOp& op) const {
+[[gnu::noinline]] NodeId Placing::next_candidate(const CoordinatedOp& op) const {
   NodeId silent = 0;
   const bool needs_old =
       op.kind == OpKind::kModify && !core_.shared_skills(op.key.partition()).looks;
@@ -151,6 +151,11 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
   if (runs_here(op)) [[likely]] {
     return runner_.run(op, operation, now);
   }
+  place_elsewhere(op, operation, now);
+}
+
+[[gnu::noinline]] void Placing::place_elsewhere(CoordinatedOp& op, const Operation& operation,
+                                                Now now) {
   if (op.origin.passed_on()) {
     const bool holds_copy = core_.cluster().holds(op.key.partition(), core_.self);
     if (op.origin.as_fallback && !holds_copy && may_stand_in(op) && !cannot_keep(op) &&
@@ -186,7 +191,7 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
   pass_on(op, operation, to, as_fallback, now);
 }
 
-void Placing::place_again(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void Placing::place_again(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.home = 0;
   const bool was_kept = (op.flags & op_flag::kWantAnswer) != 0;
@@ -200,7 +205,7 @@ void Placing::place_again(CoordinatedOp& op, Now now) {
   place(op, op.operation, now);
 }
 
-void Placing::leave(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void Placing::leave(CoordinatedOp& op, Now now) {
   const bool stays = op.home != 0 || op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
                      op.kind == OpKind::kSpread;
   if (stays || op.written) {
@@ -212,7 +217,7 @@ void Placing::leave(CoordinatedOp& op, Now now) {
 
 /// Places the request again a little later, or once the document has come. Under a new id: the same
 /// node may be asked again, and a refusal of before that comes late, or twice, must not count.
-void Placing::delay(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void Placing::delay(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
   op.tried.clear();

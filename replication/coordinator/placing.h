@@ -52,6 +52,7 @@ class Placing {
   };
 
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
+  void place_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
   bool is_avoided(const CoordinatedOp& op, NodeId node) const;
   bool is_of_large(const CoordinatedOp& op) const;

@@ -38,6 +38,19 @@ ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
 /// The usual quorum, all as configured on a partition that stays where it is, is worked out once a
 /// cluster.
 const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
+  const bool is_known = usual_version_ == core_.quorum_version() && is_usual(spec, key);
+  return is_known ? usual_ : work_out(spec, key);
+}
+
+bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
+  return spec.as_configured() && !core_.is_moving(key.partition) &&
+         core_.copies_of(key.partition) == core_.usual_copies() &&
+         key.partition < core_.partitions().slot_partitions() &&
+         core_.keyspace_of(key.key) == nullptr;
+}
+
+[[gnu::noinline]] const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec,
+                                                          const KeyRef& key) {
   const uint16_t partition = key.partition;
   const uint8_t copies = core_.copies_of(partition);
   const Keyspace* keyspace = core_.keyspace_of(key.key);
@@ -60,22 +73,18 @@ const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
     }
     return special_;
   }
-  const bool is_usual = spec.as_configured() && copies == core_.usual_copies() &&
-                        keyspace == nullptr && partition < core_.partitions().slot_partitions();
-  if (!is_usual) {
-    special_ = resolve(spec, key, keyspace, copies);
-    return special_;
-  }
-  if (core_.quorum_version() != usual_version_) {
-    usual_ = resolve(spec, key, keyspace, copies);
+  special_ = resolve(spec, key, keyspace, copies);
+  if (is_usual(spec, key)) {
+    usual_ = special_;
     usual_version_ = core_.quorum_version();
   }
-  return usual_;
+  return special_;
 }
 
 /// As this node sees it. Who passed the request on may see more, and a node that has just joined,
 /// or was cut off, has not met all that others have.
-void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes, Now now) {
+[[gnu::noinline]] void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes,
+                                           Now now) {
   if (!op.origin.passed_on() || op.written) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, nodes, now);
   }

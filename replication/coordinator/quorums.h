@@ -24,6 +24,8 @@ class Quorums {
   [[nodiscard]] bool writers_are_up(CoordinatedOp& op, Now now);
 
  private:
+  bool is_usual(const QuorumSpec& spec, const KeyRef& key) const;
+  const ResolvedQuorum& work_out(const QuorumSpec& spec, const KeyRef& key);
   ResolvedQuorum resolve(const QuorumSpec& asked, const KeyRef& key, const Keyspace* keyspace,
                          size_t length) const;
   [[nodiscard]] bool are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries,

@@ -29,8 +29,8 @@ void learn_p99(double* estimate_us, double sample_us) {
 }
 
 bool waits_for(const ReadState& read, ReadState::Asked::Status status) {
-  return std::any_of(read.asked.begin(), read.asked.end(),
-                     [status](const ReadState::Asked& one) { return one.status == status; });
+  return std::ranges::any_of(read.asked,
+                             [status](const auto& one) { return one.status == status; });
 }
 
 /// Whether `state` knows more than `held`, and nothing of it from others than `writer`.
@@ -62,7 +62,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
   return rule;
 }
 
-void Reads::begin(Op& op, Now now) {
+[[gnu::flatten]] void Reads::begin(Op& op, Now now) {
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
   op.read.rule = rule_of(op);
@@ -83,7 +83,7 @@ void Reads::begin(Op& op, Now now) {
 
 /// Of a large collection only the answer is kept, not the state. False where it is none, or a part
 /// of it does not do.
-bool Reads::begin_on_large(Op& op, Now now) {
+[[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
   const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_whole;
   const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
   if (large == nullptr || parts_.own.is_lost(op)) {
@@ -113,7 +113,7 @@ bool Reads::begin_on_large(Op& op, Now now) {
   return true;
 }
 
-void Reads::begin_again(Op& op, Now now) {
+[[gnu::noinline]] void Reads::begin_again(Op& op, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
     return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
                                              op.quorum.write.needed, 0, now)
@@ -221,7 +221,7 @@ void Reads::ask(Op& op, Asked& asked) {
   core_.ports.send(asked.node, fetch);
 }
 
-bool Reads::ask_next(Op& op) {
+[[gnu::noinline]] bool Reads::ask_next(Op& op) {
   const uint16_t partition = op.key.partition();
   const bool asks_all = op.kind == OpKind::kExplain;
   const auto primaries = asks_all ? core_.written_up(partition) : core_.others_up(partition);
@@ -243,7 +243,7 @@ bool Reads::ask_fallback(Op& op) {
 
 /// Keeps as many replicas asked as the quorum still needs: primaries first, then those who stand in
 /// for the rest.
-void Reads::ask_enough(Op& op) {
+[[gnu::noinline]] void Reads::ask_enough(Op& op) {
   const QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
   while (may_count(op) < needed &&
@@ -302,15 +302,14 @@ void Reads::on_due(Op& op, Now now) {
                        now);
 }
 
-void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
+[[gnu::flatten]] void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(reply.id);
   if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading) {
     return;
   }
   ReadState& read = op->read;
-  const auto asked = std::find_if(read.asked.begin(), read.asked.end(),
-                                  [from](const Asked& one) { return one.node == from; });
+  const auto asked = std::ranges::find(read.asked, from, &Asked::node);
   if (asked == read.asked.end()) {
     return;
   }
@@ -382,13 +381,13 @@ bool Reads::is_as_answered(const Op& op) {
 }
 
 /// Whether another copy differs from that only by what this node wrote since: see take_state().
-bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
+[[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   State state;
   return core_.ports.decode(op.key.ref(), reply.record, &state) &&
          is_ahead_by(parts_.own.actor(op), state, op.read.answer->state);
 }
 
-void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
+[[gnu::noinline]] void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
   State state;
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
     ++core_.metrics.damaged_records_received;
@@ -454,6 +453,10 @@ void Reads::judge(Op& op, Now now) {
       is_plainly_met(op.read.acks, op.read.rule)) [[likely]] {
     return complete(op, now);
   }
+  judge_by_count(op, now);
+}
+
+[[gnu::noinline]] void Reads::judge_by_count(Op& op, Now now) {
   const Outstanding outstanding = may_still_answer(op);
   const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
   if (op.read.phase == Phase::kAnswered) {
@@ -476,7 +479,7 @@ void Reads::judge(Op& op, Now now) {
   }
 }
 
-void Reads::complete(Op& op, Now now) {
+[[gnu::noinline, gnu::flatten]] void Reads::complete(Op& op, Now now) {
   learn_p99(&core_.copies.at(op.key.partition()).read_p99_us,
             static_cast<double>(now.mono_us - op.started_us));
   if (op.kind == OpKind::kModify || op.write.covers_read) {
@@ -530,7 +533,7 @@ void Reads::tell(Op& op, Outcome* outcome, Now now) {
   }
 }
 
-void Reads::tell_conflict(const Op& op, Outcome* outcome, Now now) {
+[[gnu::noinline]] void Reads::tell_conflict(const Op& op, Outcome* outcome, Now now) {
   State& state = outcome->state;
   ++core_.metrics.conflicts_seen;
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
@@ -554,7 +557,7 @@ void Reads::tell_conflict(const Op& op, Outcome* outcome, Now now) {
 }
 
 /// Nobody who was asked is waited for any more.
-void Reads::end(Op& op, Now now) {
+[[gnu::noinline]] void Reads::end(Op& op, Now now) {
   if (op.read.differs) {
     ++core_.metrics.stale_reads;
     parts_.repairs.send(plan_repair(op), now);

@@ -62,6 +62,7 @@ class Reads {
   Ack ack_of(const Op& op, const Asked& asked) const;
   void take_state(Op& op, Asked& asked, const FetchReply& reply);
   void judge(Op& op, Now now);
+  void judge_by_count(Op& op, Now now);
   void complete(Op& op, Now now);
   void tell(Op& op, Outcome* outcome, Now now);
   void tell_conflict(const Op& op, Outcome* outcome, Now now);

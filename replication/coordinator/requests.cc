@@ -8,7 +8,7 @@ namespace kindred {
 Requests::Requests(ShardCore& core)
     : core_(core), table_(core.config.shard_index, IdKind::kCoordinated, core.config.id_seed) {}
 
-void Requests::renew(CoordinatedOp& op) {
+[[gnu::noinline]] void Requests::renew(CoordinatedOp& op) {
   op.forget_answers();
   table_.renew(op);
   deadlines_.add(op.id, op.deadline_us);
@@ -29,15 +29,20 @@ void Requests::answer(const Origin& origin, CutTurn* turn, Outcome&& outcome) {
   if (turn == nullptr) [[likely]] {
     return answer(origin, std::move(outcome));
   }
+  answer_all(origin, *turn, outcome);
+}
+
+[[gnu::noinline]] void Requests::answer_all(const Origin& origin, CutTurn& turn,
+                                            const Outcome& outcome) {
   answer(origin, Outcome(outcome));
-  for (CutTurn::Sharer& sharer : turn->sharers) {
+  for (CutTurn::Sharer& sharer : turn.sharers) {
     sharer.outcome.strict = outcome.strict;
     sharer.outcome.dot = sharer.outcome.applied ? outcome.dot : Dot{};
     answer(sharer.origin, Outcome(outcome.code == OutcomeCode::kOk ? sharer.outcome : outcome));
   }
 }
 
-void Requests::refuse(const Origin& origin) {
+[[gnu::noinline]] void Requests::refuse(const Origin& origin) {
   PassOnReply refusal;
   refusal.id = origin.passed_id;
   refusal.status = PassOnStatus::kRefused;
@@ -58,7 +63,8 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   answer(origin, turn.get(), std::move(outcome));
 }
 
-Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen) {
+[[gnu::noinline]] Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code,
+                                            size_t needed, size_t seen) {
   if (op.written && code != OutcomeCode::kNoQuorumWrite) {
     code = OutcomeCode::kNoQuorumWrite;
     needed = op.quorum.write.needed;

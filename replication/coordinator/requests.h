@@ -43,7 +43,8 @@ class Requests {
   void refuse(const Origin& origin);
   /// Frees the request and answers it.
   void end(CoordinatedOp& op, Outcome&& outcome, Now now);
-  void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
+  [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
+                              Now now) {
     end(op, failure(op, code, needed, seen), now);
   }
   /// What is told of a request that failed: how many of which nodes it needed, and how many there
@@ -51,6 +52,7 @@ class Requests {
   Outcome failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen);
 
  private:
+  void answer_all(const Origin& origin, CutTurn& turn, const Outcome& outcome);
   void name_unmet(const CoordinatedOp& op, Outcome* outcome) const;
 
   ShardCore& core_;

@@ -38,7 +38,7 @@ void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now)
   send(op, record, now);
 }
 
-void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
+[[gnu::noinline]] void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
   if (target == op.home && op.home != 0) {
     return;  // this node's own
   }
@@ -78,7 +78,7 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
 
 /// Each hint goes to a fallback that has no part in the write yet; where there is none, this node
 /// keeps it.
-void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
+[[gnu::noinline]] void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
   WriteState& write = op.write;
   if (record.empty()) {
     write.unhinted.clear();  // a flush made it dead
@@ -131,11 +131,10 @@ NodeId WriteHints::next_holder(const CoordinatedOp& op) {
 
 void WriteHints::settle(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
-  const auto self = std::find(write.waiting.begin(), write.waiting.end(), core_.self);
-  if (self != write.waiting.end()) {
-    write.waiting.erase(self);
+  remove_node(write.waiting, core_.self);
+  for (const NodeId node : write.refused) {
+    write.waiting.push_back(node);
   }
-  write.waiting.insert(write.waiting.end(), write.refused.begin(), write.refused.end());
   write.refused.clear();
   const bool holds_write = op.home != 0 || (write.dot.actor == own_.actor(op) && !own_.is_lost(op));
   if (is_settled(op) || !holds_write) {
@@ -156,7 +155,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   }
 }
 
-void WriteHints::replace_silent(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void WriteHints::replace_silent(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   if (write.keeps_hints_itself && write.loads_for_hints) {
     ++core_.metrics.hints_refused;  // the engine does not answer

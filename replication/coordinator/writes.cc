@@ -11,16 +11,6 @@ namespace kindred {
 
 namespace {
 
-template <typename List>
-bool remove_from(List& list, NodeId node) {
-  const auto place = std::find(list.begin(), list.end(), node);
-  if (place == list.end()) {
-    return false;
-  }
-  list.erase(place);
-  return true;
-}
-
 /// What a careless implementation would ship: the new version alone, under the whole context.
 State bare_write(const State& state, const Dot& dot) {
   State bare;
@@ -32,7 +22,6 @@ State bare_write(const State& state, const Dot& dot) {
   return bare;
 }
 
-/// Versions of a string, expired ones too, as long as they are kept.
 }  // namespace
 
 Writes::Writes(ShardCore& core, const Parts& parts)
@@ -48,7 +37,7 @@ Writes::Writes(ShardCore& core, const Parts& parts)
              }),
       last_registers_(kLastRegisters) {}
 
-void Writes::begin(Op& op, const Operation& operation, Now now) {
+[[gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
   if (op.kind == OpKind::kSpread || parts_.quorums.writers_are_up(op, now)) {
@@ -250,7 +239,7 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
   }
 }
 
-void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+[[gnu::flatten]] void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(ack.id);
   const bool waits = op != nullptr && op->stage == Op::Stage::kWriting &&
@@ -259,9 +248,12 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return;
   }
   WriteState& write = op->write;
-  const bool was_asked = remove_from(write.waiting, from) || remove_from(write.refused, from);
+  const bool was_asked = remove_node(write.waiting, from) || remove_node(write.refused, from);
   if (!was_asked && !KINDRED_BUG(duplicate_ack_counts)) {
     return;
+  }
+  if (write.phase == Phase::kSettling && ack.status == AckStatus::kStored && write.hints.empty()) {
+    return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();  // the last owners
   }
   if (ack.status == AckStatus::kStale) {
     core_.ports.document_wanted(from);
@@ -324,14 +316,10 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
 }
 
 /// Who may still ack and count, by the list that they, or whom they stand in for, belong to.
-OutstandingOfLists Writes::may_still_ack(const Op& op) const {
+[[gnu::noinline]] OutstandingOfLists Writes::may_still_ack(const Op& op) const {
   OutstandingOfLists outstanding;
   const WriteState& write = op.write;
   const bool is_moving = core_.is_moving(op.key.partition());
-  if (!is_moving && write.hints.empty() && op.home == 0) [[likely]] {
-    outstanding.of_old = {write.waiting.size() + write.refused.size(), write.unhinted.size()};
-    return outstanding;
-  }
   const auto count = [&](NodeId place, bool is_fallback) {
     const Ack word = core_.ack_of(place, op.key.partition(), Durability::kMemory);
     if (word.is_old_owner || !is_moving) {
@@ -360,9 +348,17 @@ OutstandingOfLists Writes::may_still_ack(const Op& op) const {
 }
 
 Verdict Writes::verdict(const Op& op) const {
-  if (!core_.is_moving(op.key.partition()) && is_plainly_met(op.write.acks, op.quorum.write))
-      [[likely]] {
-    return Verdict::kMet;
+  const WriteState& write = op.write;
+  const QuorumRule& rule = op.quorum.write;
+  if (!core_.is_moving(op.key.partition())) [[likely]] {
+    if (is_plainly_met(write.acks, rule)) {
+      return Verdict::kMet;
+    }
+    // Too few have answered, and the owners that are waited for would do alone.
+    if (write.hints.empty() && op.home == 0 && write.acks.size() < rule.needed &&
+        write.waiting.size() >= std::max({rule.needed, rule.durable, rule.primary})) {
+      return Verdict::kPending;
+    }
   }
   const OutstandingOfLists outstanding = may_still_ack(op);
   if (core_.is_moving(op.key.partition()) && op.kind != OpKind::kSpread) {
@@ -408,7 +404,7 @@ bool Writes::is_strict(const Op& op) const {
              : is_strictly_met(op.write.acks, op.quorum.write);
 }
 
-void Writes::complete(Op& op, Now now) {
+[[gnu::noinline, gnu::flatten]] void Writes::complete(Op& op, Now now) {
   Outcome outcome;
   if (op.kind != OpKind::kSet) {
     outcome = std::move(op.write.outcome);
@@ -426,7 +422,7 @@ void Writes::complete(Op& op, Now now) {
 
 /// An ack reported a higher dot: the register write goes out once more above it, covering what it
 /// covered first.
-void Writes::stamp_again(Op& op, Now now) {
+[[gnu::noinline]] void Writes::stamp_again(Op& op, Now now) {
   ++core_.metrics.restamped_writes;
   const AckSet first_acks = op.write.acks;
   parts_.requests.renew(op);

@@ -46,7 +46,8 @@ class Writes {
   /// Woken before its time is over: asks again those who went by another epoch.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
-  void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
+  [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
+                              Now now) {
     finish(op, parts_.requests.failure(op, code, needed, seen), now);
   }
 

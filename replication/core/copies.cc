@@ -12,11 +12,14 @@ bool SweepTrack::is_ahead(const KeyRef& other) const {
                            std::tuple(other.slot, other.hash, other.key.size(), other.key);
 }
 
+[[gnu::noinline]] bool SweepTrack::note_written(const KeyRef& other) {
+  return is_ahead(other) && written.insert(other.hash).second;
+}
+
 void Copies::note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                          uint64_t now_ms) {
   Copy& copy = at(key.partition);
-  const bool is_first =
-      copy.sweep && copy.sweep->is_ahead(key) && copy.sweep->written.insert(key.hash).second;
+  const bool is_first = copy.sweep && copy.sweep->note_written(key);
   // What was there before is not in a count that began anew.
   const DatabaseId database = database_of(key.key);
   if (is_first && has_database(copy.sweep->counts_anew, database)) [[unlikely]] {

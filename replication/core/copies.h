@@ -37,6 +37,8 @@ struct SweepTrack {
   std::unordered_set<uint64_t> written;
 
   bool is_ahead(const KeyRef& other) const;
+  /// True where it is the key's first write ahead of the sweep.
+  bool note_written(const KeyRef& other);
 };
 
 /// Where the reaping of a partition stands at this node (docs/design/reaping.md); kept in the

@@ -4,14 +4,6 @@
 
 namespace kindred {
 
-LoadStatus KeyLoads::try_load_one(const KeyRef& key, State* state) {
-  const LoadStatus status = core_.load(key, state);
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(key);
-  }
-  return status;
-}
-
 LoadStatus KeyLoads::try_load_held(const KeyRef& key, HeldKey* held) {
   held->large = core_.large_keys.find(key);
   if (held->large == nullptr) [[likely]] {

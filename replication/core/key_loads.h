@@ -48,7 +48,13 @@ class KeyLoads {
   /// Within this step; kPending where the engine can't: wait() then.
   [[nodiscard]] LoadStatus try_load(Keys keys, Held* held);
   /// All of it as a state.
-  [[nodiscard]] LoadStatus try_load_one(const KeyRef& key, State* state);
+  [[nodiscard]] LoadStatus try_load_one(const KeyRef& key, State* state) {
+    const LoadStatus status = core_.load(key, state);
+    if (status == LoadStatus::kCorrupt) {
+      core_.quarantine(key);
+    }
+    return status;
+  }
   /// Calls `then` in a later step.
   void wait(Keys keys, Then then);
   template <typename Function>

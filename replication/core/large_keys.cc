@@ -5,10 +5,7 @@
 
 namespace kindred {
 
-Collection* LargeKeys::find(const KeyRef& key) {
-  if (places_.empty() || key.hint_for != 0) [[likely]] {
-    return nullptr;
-  }
+[[gnu::noinline]] Collection* LargeKeys::use(const KeyRef& key) {
   const auto place = places_.find(key.hash);
   if (place == places_.end() || place->second->name != key.key) {
     return nullptr;
@@ -35,10 +32,7 @@ Collection* LargeKeys::add(const KeyRef& key, const State& state) {
   return added.collection.get();
 }
 
-void LargeKeys::drop(const KeyRef& key) {
-  if (places_.empty() || key.hint_for != 0) [[likely]] {
-    return;
-  }
+[[gnu::noinline]] void LargeKeys::erase(const KeyRef& key) {
   const auto place = places_.find(key.hash);
   if (place != places_.end() && place->second->name == key.key) {
     keys_.erase(place->second);

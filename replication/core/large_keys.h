@@ -19,11 +19,15 @@ class LargeKeys {
  public:
   bool empty() const { return places_.empty(); }
   /// Null where it is not here. Good until the key is dropped.
-  Collection* find(const KeyRef& key);
+  Collection* find(const KeyRef& key) { return may_have(key) ? use(key) : nullptr; }
   /// In place of what is here of the key. Null, and nothing is added, beside another key of its
   /// hash: clients can find such keys.
   Collection* add(const KeyRef& key, const State& state);
-  void drop(const KeyRef& key);
+  void drop(const KeyRef& key) {
+    if (may_have(key)) {
+      erase(key);
+    }
+  }
   /// Drops all for which it is true.
   void drop_if(const std::function<bool(const KeyRef& key)>& is_dropped);
 
@@ -42,6 +46,10 @@ class LargeKeys {
     std::unique_ptr<Collection> collection;
   };
   using Keys = std::list<Key>;
+
+  bool may_have(const KeyRef& key) const { return !empty() && key.hint_for == 0; }
+  Collection* use(const KeyRef& key);
+  void erase(const KeyRef& key);
 
   Keys keys_;                                            // the one used last in front
   std::unordered_map<uint64_t, Keys::iterator> places_;  // by hash

@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kUsualEntries = 6;
 
 /// All elements of a collection are one version of it.
-size_t versions_of(const State& state) {
+[[gnu::noinline]] size_t versions_of(const State& state) {
   if (!has_elements(state)) [[likely]] {
     return state.siblings.size();
   }
@@ -91,28 +91,29 @@ void LiveCount::change(const LiveMark& before, const LiveMark& after, uint64_t n
     ++by_clock_[histogram_place(after.clock)];
   }
   auto add = [this](const LiveMark& mark, int64_t by) {
-    if (!mark.live) {
-      return;
-    }
-    if (mark.dies_at_ms == 0) {
+    if (mark.live && mark.dies_at_ms == 0) {
       live_ += by;
-      return;
-    }
-    const uint64_t tick = tick_of(mark.dies_at_ms);
-    if (tick <= passed_tick_) {
-      return;  // taken off already, or dead on arrival
-    }
-    live_ += by;
-    expiring_ += by;
-    dying_sum_ += tick * static_cast<uint64_t>(by);
-    auto place = dying_.try_emplace(tick, 0).first;
-    place->second += by;
-    if (place->second == 0) {
-      dying_.erase(place);
+    } else if (mark.live) {
+      add_dying(mark.dies_at_ms, by);
     }
   };
   add(before, -1);
   add(after, +1);
+}
+
+[[gnu::noinline]] void LiveCount::add_dying(uint64_t dies_at_ms, int64_t by) {
+  const uint64_t tick = tick_of(dies_at_ms);
+  if (tick <= passed_tick_) {
+    return;  // taken off already, or dead on arrival
+  }
+  live_ += by;
+  expiring_ += by;
+  dying_sum_ += tick * static_cast<uint64_t>(by);
+  auto place = dying_.try_emplace(tick, 0).first;
+  place->second += by;
+  if (place->second == 0) {
+    dying_.erase(place);
+  }
 }
 
 uint64_t LiveCount::live(uint64_t now_ms) {

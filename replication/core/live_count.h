@@ -56,6 +56,7 @@ class LiveCount {
   void restore(const CountFigures& figures);
 
  private:
+  void add_dying(uint64_t dies_at_ms, int64_t by);
   void expire(uint64_t now_ms);
   static uint64_t tick_of(uint64_t ms) { return ms / kTickMs + 1; }
 

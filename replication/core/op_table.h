@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <utility>
 #include <vector>
 
 namespace kindred {
@@ -70,18 +71,13 @@ class OpTable {
         first_generation_(static_cast<uint32_t>(seed) & kGenerationMask) {}
 
   T& make() {
-    if (free_.empty()) {
-      free_.push_back(static_cast<uint32_t>(entries_.size()));
-      entries_.push_back(std::make_unique<Entry>());
-      entries_.back()->generation = first_generation_;
-      bump(*entries_.back());
+    if (first_free_ == nullptr) [[unlikely]] {
+      add_entry();
     }
-    const uint32_t index = free_.back();
-    free_.pop_back();
-    Entry& entry = *entries_[index];
+    Entry& entry = *std::exchange(first_free_, first_free_->next_free);
     entry.used = true;
     entry.value.reset();
-    entry.value.id = id_of(entry, index);
+    entry.value.id = entry.id;
     ++size_;
     return entry.value;
   }
@@ -93,7 +89,7 @@ class OpTable {
       return nullptr;
     }
     Entry& entry = *entries_[index];
-    return entry.used && id_of(entry, index) == id ? &entry.value : nullptr;
+    return entry.used && entry.id == id ? &entry.value : nullptr;
   }
 
   /// Gives the entry a new id; what was asked under the old one is over.
@@ -101,7 +97,7 @@ class OpTable {
     const uint32_t index = static_cast<uint32_t>(value.id) & ((1U << TableId::kIndexBits) - 1);
     Entry& entry = *entries_[index];
     bump(entry);
-    value.id = id_of(entry, index);
+    value.id = entry.id;
   }
 
   void free(T& value) {
@@ -112,7 +108,7 @@ class OpTable {
       entry.value.let_go();
     }
     bump(entry);
-    free_.push_back(index);
+    entry.next_free = std::exchange(first_free_, &entry);
     --size_;
   }
 
@@ -143,28 +139,33 @@ class OpTable {
 
  private:
   static constexpr uint32_t kGenerationMask = (1U << TableId::kGenerationBits) - 1;
+  static constexpr uint64_t kOneGeneration = uint64_t{1} << TableId::kIndexBits;
+  static constexpr uint64_t kGenerations = kGenerationMask * kOneGeneration;
 
   struct Entry {
-    T value;
-    uint32_t generation = 0;
+    uint64_t id = 0;  // that it has, or will have next
+    Entry* next_free = nullptr;
     bool used = false;
+    T value;
   };
 
+  /// No generation is 0.
   static void bump(Entry& entry) {
-    entry.generation = (entry.generation + 1) & kGenerationMask;
-    if (entry.generation == 0) {
-      entry.generation = 1;
-    }
+    const bool is_last = (entry.id & kGenerations) == kGenerations;
+    entry.id = (is_last ? entry.id & ~kGenerations : entry.id) + kOneGeneration;
   }
 
-  uint64_t id_of(const Entry& entry, uint32_t index) const {
-    return prefix_ | (uint64_t{entry.generation} << TableId::kIndexBits) | index;
+  [[gnu::noinline]] void add_entry() {
+    const uint64_t id = prefix_ | (first_generation_ * kOneGeneration) | entries_.size();
+    first_free_ = entries_.emplace_back(std::make_unique<Entry>()).get();
+    first_free_->id = id;
+    bump(*first_free_);
   }
 
   const uint64_t prefix_;
   const uint32_t first_generation_;
   std::vector<std::unique_ptr<Entry>> entries_;  // pointers: a look costs less than in a deque
-  std::vector<uint32_t> free_;
+  Entry* first_free_ = nullptr;
   size_t size_ = 0;
 };
 

@@ -52,7 +52,7 @@ bool has_mark(const State& state, uint32_t layer) {
 
 }  // namespace
 
-void ShardCore::see_round(uint16_t partition, Round agreed) {
+void ShardCore::see_other_round(uint16_t partition, Round agreed) {
   Copy& copy = copies.at(partition);
   if (!is_credible(agreed)) {
     ++metrics.rounds_disbelieved;
@@ -196,12 +196,6 @@ void ShardCore::forget_mark(uint16_t partition) {
   if (put_mark(partition, 0) == StoreStatus::kFailed) {
     ++metrics.storage_failures;  // the next copy would be emptied once more than it needs
   }
-}
-
-bool ShardCore::is_reaped(const KeyRef& key, const State& state) const {
-  const auto& reaped = copies.at(key.partition).reaped;
-  return !reaped.empty() &&
-         std::binary_search(reaped.begin(), reaped.end(), std::pair(key.hash, tree_digest(state)));
 }
 
 }  // namespace kindred

@@ -15,6 +15,11 @@ namespace {
 /// first generation, so that epochs stay short on the wire.
 constexpr unsigned kGenerationShift = 48;
 
+[[gnu::noinline]] LoadStatus load_whole(const Collection& held, State* state) {
+  *state = held.whole();
+  return LoadStatus::kLoaded;
+}
+
 }  // namespace
 
 void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
@@ -48,7 +53,7 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
   refresh_tree_level();
 }
 
-KeyRef ShardCore::placed(const KeyRef& key) const {
+[[gnu::noinline]] KeyRef ShardCore::placed(const KeyRef& key) const {
   KeyRef place = key;
   if (!key.is_internal()) {
     place.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
@@ -235,8 +240,7 @@ uint8_t ShardCore::fallbacks_up(uint16_t partition) {
 
 LoadStatus ShardCore::load(const KeyRef& key, State* state) {
   if (const Collection* held = large_keys.find(key); held != nullptr) [[unlikely]] {
-    *state = held->whole();
-    return LoadStatus::kLoaded;
+    return load_whole(*held, state);
   }
   const LoadStatus status = ports.try_load(key, state);
   if (status == LoadStatus::kLoaded) {
@@ -284,9 +288,9 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
   return status;
 }
 
-StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
-                              std::string_view record, Durability durability, StoreToken token,
-                              Now now) {
+[[gnu::flatten]] StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before,
+                                               const LiveMark& after, std::string_view record,
+                                               Durability durability, StoreToken token, Now now) {
   // A request that waited may have a key that is of another partition by now.
   KeyRef key = has_layers() ? placed(asked) : asked;
   if (KINDRED_BUG(layer_counted_with_the_first)) {
@@ -368,7 +372,8 @@ OutcomeCode ShardCore::storage_error() const {
   return OutcomeCode::kStorageFailed;
 }
 
-Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state, Stamp above) {
+[[gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state,
+                                        Stamp above) {
   const RoundMark& mark = copies.at(partition).mark;
   if (!KINDRED_BUG(stamped_below_a_round)) {
     above = std::max({above, mark.round, mark.clean, mark.bar, mark.begins});

@@ -307,7 +307,11 @@ class ShardCore {
   }
   /// `agreed` is a round that somebody knows of. A copy that is clean for it goes by it from now
   /// on; another one is emptied, to be filled again.
-  void see_round(uint16_t partition, Round agreed);
+  void see_round(uint16_t partition, Round agreed) {
+    if (agreed != copies.at(partition).mark.round) [[unlikely]] {
+      see_other_round(partition, agreed);
+    }
+  }
   /// Puts the partition's mark into the engine, raised to `mark` in each part. What it says counts
   /// once that is stored.
   [[nodiscard]] StoreStatus save_mark(uint16_t partition, const RoundMark& mark, StoreToken token);
@@ -326,7 +330,11 @@ class ShardCore {
   /// The copy is gone: where it stood means nothing for the next one.
   void forget_mark(uint16_t partition);
   /// Whether the last round agreed that this very state goes.
-  bool is_reaped(const KeyRef& key, const State& state) const;
+  bool is_reaped(const KeyRef& key, const State& state) const {
+    const auto& reaped = copies.at(key.partition).reaped;
+    return !reaped.empty() && std::binary_search(reaped.begin(), reaped.end(),
+                                                 std::pair(key.hash, tree_digest(state)));
+  }
   /// Of the cluster document, generations first.
   uint64_t document_version() const;
 
@@ -414,6 +422,7 @@ class ShardCore {
   void refresh_tree_level();
   [[nodiscard]] StoreStatus put_mark(uint16_t partition, StoreToken token);
   void take_mark(uint16_t partition, const RoundMark& mark, bool is_unsynced);
+  void see_other_round(uint16_t partition, Round agreed);
   void fall_behind(uint16_t partition, Round agreed);
   void refresh_moving(Reach& reach, const Move& move) const;
   uint8_t count_up(std::span<const NodeId> nodes) const;

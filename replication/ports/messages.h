@@ -372,4 +372,23 @@ using Message =
                  FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
                  RoundReply, Look, LookReply, LookedWrite, Await, Wake, Proposal, Votes>;
 
+/// std::visit(), which jumps through a table of functions. The messages of plain reads and writes
+/// are nearly all, and go straight to `visitor`.
+template <typename Visitor>
+decltype(auto) visit_message(Visitor visitor, const Message& message) {
+  if (const auto* write = std::get_if<Replicate>(&message)) {
+    return visitor(*write);
+  }
+  if (const auto* ack = std::get_if<ReplicateAck>(&message)) {
+    return visitor(*ack);
+  }
+  if (const auto* fetch = std::get_if<Fetch>(&message)) {
+    return visitor(*fetch);
+  }
+  if (const auto* reply = std::get_if<FetchReply>(&message)) {
+    return visitor(*reply);
+  }
+  return std::visit(visitor, message);
+}
+
 }  // namespace kindred

@@ -6,23 +6,10 @@
 
 namespace kindred {
 
-bool AckSet::add(const Ack& ack) {
-  if (contains(ack.node) && !KINDRED_BUG(duplicate_ack_counts)) {
-    return false;
-  }
-  acks_.push_back(ack);
-  return true;
-}
-
 void AckSet::remove(NodeId node) {
   acks_.erase(std::remove_if(acks_.begin(), acks_.end(),
                              [node](const Ack& ack) { return ack.node == node; }),
               acks_.end());
-}
-
-bool AckSet::contains(NodeId node) const {
-  return std::any_of(acks_.begin(), acks_.end(),
-                     [node](const Ack& ack) { return ack.node == node; });
 }
 
 namespace {
@@ -71,13 +58,8 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return first_unmet(rule, {in_reach, in_reach, primaries, 0});
 }
 
-bool is_plainly_met(const AckSet& acks, const QuorumRule& rule) {
-  const std::span<const Ack> all = acks.all();
-  return all.size() >= std::max(rule.needed, rule.primary) && rule.durable == 0 &&
-         std::all_of(all.begin(), all.end(), [](const Ack& ack) { return ack.is_primary; });
-}
-
-Verdict judge(const AckSet& acks, const QuorumRule& rule, Outstanding outstanding) {
+[[gnu::flatten]] Verdict judge(const AckSet& acks, const QuorumRule& rule,
+                               Outstanding outstanding) {
   const Counted counted = count(acks, rule);
   auto missing = [](size_t have, size_t need) { return have < need ? need - have : 0; };
   const size_t copies_missing = missing(counted.copies, rule.needed);
@@ -92,14 +74,6 @@ Verdict judge(const AckSet& acks, const QuorumRule& rule, Outstanding outstandin
   const bool possible = copies_missing <= all_left + woken && durable_missing <= all_left &&
                         primary_missing <= outstanding.primaries;
   return possible ? Verdict::kPending : Verdict::kImpossible;
-}
-
-bool is_strictly_met(const AckSet& acks, QuorumRule rule) {
-  if (is_plainly_met(acks, rule)) [[likely]] {
-    return true;
-  }
-  rule.is_strict = true;
-  return judge(acks, rule, Outstanding{}) == Verdict::kMet;
 }
 
 Verdict judge_both(const AckSet& acks, const QuorumRule& of_old, const QuorumRule& of_new,

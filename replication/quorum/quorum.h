@@ -1,9 +1,11 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <span>
 
+#include "replication/causal/bug_bank.h"
 #include "replication/ports/messages.h"
 #include "replication/ring/ring.h"
 
@@ -25,9 +27,17 @@ struct Ack {
 class AckSet {
  public:
   /// False where the node has answered already.
-  bool add(const Ack& ack);
+  bool add(const Ack& ack) {
+    if (contains(ack.node) && !KINDRED_BUG(duplicate_ack_counts)) {
+      return false;
+    }
+    acks_.push_back(ack);
+    return true;
+  }
   void remove(NodeId node);
-  bool contains(NodeId node) const;
+  bool contains(NodeId node) const {
+    return std::ranges::any_of(all(), [node](const Ack& ack) { return ack.node == node; });
+  }
   void clear() { acks_.clear(); }
   std::span<const Ack> all() const { return {acks_.data(), acks_.size()}; }
   size_t size() const { return acks_.size(); }
@@ -57,10 +67,16 @@ enum class Verdict : uint8_t { kPending, kMet, kImpossible };
 
 /// Whether enough primaries answered, and nobody else, and nothing has to be synced: the usual
 /// case, without counting. False says nothing.
-[[nodiscard]] bool is_plainly_met(const AckSet& acks, const QuorumRule& rule);
+[[nodiscard]] inline bool is_plainly_met(const AckSet& acks, const QuorumRule& rule) {
+  return acks.size() >= std::max(rule.needed, rule.primary) && rule.durable == 0 &&
+         std::ranges::all_of(acks.all(), [](const Ack& ack) { return ack.is_primary; });
+}
 
 /// Whether primaries alone meet the rule.
-[[nodiscard]] bool is_strictly_met(const AckSet& acks, QuorumRule rule);
+[[nodiscard]] inline bool is_strictly_met(const AckSet& acks, QuorumRule rule) {
+  rule.is_strict = true;
+  return is_plainly_met(acks, rule) || judge(acks, rule, Outstanding{}) == Verdict::kMet;
+}
 
 /// The same of each list, while a partition moves.
 struct OutstandingOfLists {

@@ -5,7 +5,7 @@
 
 namespace kindred {
 
-void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
+[[gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
   if (core_.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }
@@ -71,7 +71,7 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
   core_.ports.send(from, reply);
 }
 
-void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
+[[gnu::noinline]] void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
@@ -86,7 +86,7 @@ void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   }
 }
 
-Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
+[[gnu::noinline]] Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
   if (table_.size() >= kTasksMax) {
     fail_fetch(from, message.id, FetchStatus::kOverloaded);
     return nullptr;
@@ -131,7 +131,7 @@ void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) 
   table_.free(*task);
 }
 
-void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
+[[gnu::noinline]] void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
   FetchReply reply;
   reply.id = id;
   reply.status = status;

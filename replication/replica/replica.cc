@@ -52,7 +52,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   }
 }
 
-void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
+[[gnu::flatten]] void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   const bool is_hint = message.key.hint_for != 0;
   if (is_hint && message.key.hint_for == core_.self && core_.has_cluster() &&
       core_.cluster().holds(message.key.partition, core_.self)) {
@@ -107,21 +107,25 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
     return is_hint ? apply_hint(from, message, held, now) : apply(from, message, held, now);
   }
   if (status == LoadStatus::kPending) {
-    Task& task = table_.make();
-    task.kind = Task::Kind::kReplicate;
-    task.from = from;
-    task.key.assign(message.key);
-    task.record = core_.large.share(message.record);
-    task.replicate = message;
-    task.replicate.key = task.key.ref();
-    task.replicate.record = task.record.bytes();
-    return core_.ports.load(message.key, task.id);
+    return apply_when_loaded(from, message);
   }
   if (status == LoadStatus::kCorrupt) {
     core_.quarantine(message.key);
   }
   ack.status = AckStatus::kFailed;
   acknowledge(from, ack);
+}
+
+[[gnu::noinline]] void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
+  Task& task = table_.make();
+  task.kind = Task::Kind::kReplicate;
+  task.from = from;
+  task.key.assign(message.key);
+  task.record = core_.large.share(message.record);
+  task.replicate = message;
+  task.replicate.key = task.key.ref();
+  task.replicate.record = task.record.bytes();
+  core_.ports.load(message.key, task.id);
 }
 
 /// A state that may show what a round has reaped since is not taken in. The sender reads afresh.
@@ -294,7 +298,8 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
 
 /// A hint is merged with the one that is there for the same target. `held` is as it lies in the
 /// engine, which is how it was counted.
-void Replica::apply_hint(NodeId from, const Replicate& message, const State& held, Now now) {
+[[gnu::noinline]] void Replica::apply_hint(NodeId from, const Replicate& message, const State& held,
+                                           Now now) {
   Incoming incoming;
   if (!take_in(from, message, &incoming, now)) {
     return;

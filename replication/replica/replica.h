@@ -87,6 +87,7 @@ class Replica {
   };
 
   void apply(NodeId from, const Replicate& message, const State& held, Now now);
+  void apply_when_loaded(NodeId from, const Replicate& message);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
   bool take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now);

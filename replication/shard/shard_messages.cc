@@ -7,7 +7,7 @@ namespace kindred {
 
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
-  std::visit([&](const auto& one) { receive_one(from, one, now); }, message);
+  visit_message([this, from, now](const auto& one) { receive_one(from, one, now); }, message);
 }
 
 void Shard::receive_one(NodeId from, const Replicate& message, Now now) {

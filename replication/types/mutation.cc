@@ -209,20 +209,26 @@ Mutation mutate_expiry(const Operation& operation, const Sibling* old, uint64_t 
 
 }  // namespace
 
-const Sibling* winner(const State& state, uint64_t now_ms) {
-  const auto last = [&state](auto is_alive) -> const Sibling* {
-    for (size_t i = state.siblings.size(); i > 0; --i) {
-      if (is_alive(state.siblings[i - 1])) {
-        return &state.siblings[i - 1];
-      }
-    }
-    return nullptr;
-  };
-  if (!has_elements(state)) [[likely]] {
-    return last([&](const Sibling& sibling) { return !sibling.expired(now_ms); });
-  }
+namespace {
+
+[[gnu::noinline]] const Sibling* last_alive(const State& state, uint64_t now_ms) {
   const Lifetimes lifetimes(state);
-  return last([&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); });
+  for (size_t i = state.siblings.size(); i > 0; --i) {
+    if (lifetimes.is_alive(state.siblings[i - 1], now_ms)) {
+      return &state.siblings[i - 1];
+    }
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+const Sibling* winner(const State& state, uint64_t now_ms) {
+  if (state.siblings.empty()) {
+    return nullptr;
+  }
+  const Sibling& last = state.siblings.back();
+  return last.type == kTypeString && !last.expired(now_ms) ? &last : last_alive(state, now_ms);
 }
 
 Mutation mutate(const Operation& operation, const State& state, const Sibling* old, uint64_t now_ms,

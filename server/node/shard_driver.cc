@@ -75,11 +75,16 @@ void ShardDriver::set_cluster(const std::shared_ptr<const ClusterDocument>& clus
 // ahead, and their keys brought near together.
 bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
   const Now now = outlet_.now();
+  const bool is_large = frame.payload.size() > kPartBytes;
   messages_.start(frame);
   while (const Message* message = messages_.next()) {
-    if (!reads_a_key(*message)) {
-      receive_ahead(from, now);
+    if (is_large) [[unlikely]] {
       note_large(from, *message);
+    }
+    if (!reads_a_key(*message)) {
+      if (!ahead_.empty()) {
+        receive_ahead(from, now);
+      }
       shard_.receive(from, *message, now);
       continue;
     }
@@ -130,7 +135,6 @@ void ShardDriver::receive_ahead(NodeId from, Now now) {
     store_.prefetch(ahead_keys_);
   }
   for (const Message& message : ahead_) {
-    note_large(from, message);
     shard_.receive(from, message, now);
   }
   ahead_.clear();
@@ -170,6 +174,10 @@ FrameBuilder& ShardDriver::builder_for(NodeId to) {
       return output.builder;
     }
   }
+  return first_builder_for(to);
+}
+
+[[gnu::noinline]] FrameBuilder& ShardDriver::first_builder_for(NodeId to) {
   outputs_.emplace_back();
   outputs_.back().node = to;
   return outputs_.back().builder;
@@ -182,8 +190,7 @@ std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
   if (last_frame_.owner != nullptr) {
     last_frame_ = LargeFrame();  // its record may lie where this one will
   }
-  encode_record(key, state, &record_);
-  return record_;
+  return encode_record_in(key, state, &record_);
 }
 
 Value ShardDriver::share(std::string_view bytes) {
@@ -211,9 +218,12 @@ void ShardDriver::load(const KeyRef& key, StoreToken token) {
 
 StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durability durability,
                                StoreToken token) {
-  if (record.size() <= kPartBytes) [[likely]] {
-    return store_.store(key, record, durability, token);
-  }
+  return record.size() <= kPartBytes ? store_.store(key, record, durability, token)
+                                     : store_large(key, record, durability, token);
+}
+
+[[gnu::noinline]] StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
+                                                       Durability durability, StoreToken token) {
   return note_large_store(store_.store_owned(key, share(record), durability, token), token,
                           record.size());
 }
@@ -273,14 +283,18 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
 }
 
-void ShardDriver::send(NodeId to, const Message& message) {
-  if (!large_work_.empty()) {
-    if (const auto* ack = std::get_if<ReplicateAck>(&message); ack != nullptr) {
-      large_work_.end(to, ack->id);
-    } else if (const auto* reply = std::get_if<PassOnReply>(&message);
-               reply != nullptr && reply->status != PassOnStatus::kQueued) {
-      large_work_.end(to, reply->id);
-    }
+[[gnu::noinline]] void ShardDriver::end_large_work(NodeId to, const Message& answer) {
+  if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
+    large_work_.end(to, ack->id);
+  } else if (const auto* reply = std::get_if<PassOnReply>(&answer);
+             reply != nullptr && reply->status != PassOnStatus::kQueued) {
+    large_work_.end(to, reply->id);
+  }
+}
+
+[[gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
+  if (!large_work_.empty()) [[unlikely]] {
+    end_large_work(to, message);
   }
   if ((may_be_large(message) && send_large(to, message)) || builder_for(to).append(message)) {
     return;
@@ -291,7 +305,7 @@ void ShardDriver::send(NodeId to, const Message& message) {
   }
 }
 
-void ShardDriver::send_gathered(NodeId to) {
+[[gnu::noinline]] void ShardDriver::send_gathered(NodeId to) {
   for (PeerOutput& output : outputs_) {
     if (output.node == to && output.builder.message_count() > 0) {
       finish_frame(output);
@@ -300,7 +314,7 @@ void ShardDriver::send_gathered(NodeId to) {
 }
 
 /// False where it has no large load that could be sent as it lies.
-bool ShardDriver::send_large(NodeId to, const Message& message) {
+[[gnu::noinline]] bool ShardDriver::send_large(NodeId to, const Message& message) {
   Value load = load_of(message);
   if (load.size() <= kPartBytes) {
     return false;

@@ -135,6 +135,10 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   [[nodiscard]] bool go_to_next_layer(SlotListing& listing);
   void list_page(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done);
   FrameBuilder& builder_for(NodeId to);
+  FrameBuilder& first_builder_for(NodeId to);
+  void end_large_work(NodeId to, const Message& answer);
+  StoreStatus store_large(const KeyRef& key, std::string_view record, Durability durability,
+                          StoreToken token);
   void finish_frame(PeerOutput& output);
   void note_large(NodeId from, const Message& message);
   StoreStatus note_large_store(StoreStatus status, StoreToken token, size_t bytes);

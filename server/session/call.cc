@@ -30,7 +30,7 @@ ReplyWriter& Call::reply() {
   return session_.writer_;
 }
 
-void Call::error(std::string_view text) {
+[[gnu::noinline]] void Call::error(std::string_view text) {
   if (!session_.transaction().recording()) {  // else it comes again
     SessionStats& stats = hub().stats();
     stats.count_error(text);
@@ -62,7 +62,7 @@ void Call::note_lookup(const Outcome& outcome) {
   }
 }
 
-Operation Call::operation(OpKind kind, size_t key_index) {
+[[gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
   Operation operation;
   operation.kind = kind;
   operation.key = key(key_index);
@@ -109,7 +109,8 @@ Outcome* Call::transaction_answer(const Operation& operation) {
 
 /// Of a transaction that runs as one: true where the operation is recorded, or was answered
 /// already.
-bool Call::taken_by_transaction(const Operation& operation, OutcomeRenderer render) {
+[[gnu::noinline]] bool Call::taken_by_transaction(const Operation& operation,
+                                                  OutcomeRenderer render) {
   Transaction& transaction = session_.transaction();
   // Single copies have no part in a transaction: they are asked once it is written.
   if (operation.kind == OpKind::kExplain || operation.kind == OpKind::kReadLocal) [[unlikely]] {
@@ -138,7 +139,7 @@ bool Call::taken_by_transaction(const Operation& operation, OutcomeRenderer rend
   return outcome != nullptr;
 }
 
-void Call::submit(const Operation& operation, OutcomeRenderer render) {
+[[gnu::flatten]] void Call::submit(const Operation& operation, OutcomeRenderer render) {
   if (session_.transaction().is_under_way() && taken_by_transaction(operation, render)) {
     return;
   }

@@ -106,7 +106,7 @@ void SessionHub::release_if_over(Session& session) {
 }
 
 /// Only once nothing is asked for any more, so that no late answer can find another session.
-void SessionHub::release(SessionId id) {
+[[gnu::noinline]] void SessionHub::release(SessionId id) {
   Place& place = places_[id.index];
   place.session.reset();
   ++place.generation;
@@ -191,7 +191,7 @@ void SessionHub::show(std::string_view line) {
 
 static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
 
-void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
+[[gnu::flatten]] void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
   if (token >= kFirstRouterToken) [[unlikely]] {
     return router_.carrier().answered(token, std::move(outcome));
   }
@@ -382,7 +382,7 @@ void SessionHub::refresh() {
   }
 }
 
-const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
+[[gnu::noinline]] const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
   if (cluster_ == nullptr || cluster_->keyspaces.empty()) {
     return nullptr;
   }

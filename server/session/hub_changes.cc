@@ -160,7 +160,8 @@ void SessionHub::hear(const Changes& changes, bool with_keys) {
     if ((classes & event.event_class) == 0) {
       continue;
     }
-    const std::string database = "@" + std::to_string(event.database) + "__:";
+    const std::string database =
+        std::string("@").append(std::to_string(event.database)).append("__:");
     if ((classes & event_class::kKeyspace) != 0) {
       publish({false, "__keyspace" + database + event.key, event.name});
     }

@@ -51,7 +51,7 @@ uint32_t ReplySlots::push() {
   return tail_++;
 }
 
-void ReplySlots::unpush() {
+[[gnu::noinline]] void ReplySlots::unpush() {
   require(!empty(), "a reply slot is in use");
   --tail_;
   at(tail_).reset();
@@ -67,7 +67,7 @@ uint32_t ReplySlots::sequence_of(uint32_t low_bits) const {
   return head_ + ((low_bits - head_) & (kSlotsMax - 1));
 }
 
-void ReplySlots::grow() {
+[[gnu::noinline]] void ReplySlots::grow() {
   require(slots_.size() < kSlotsMax, "reply slots are bounded");
   std::vector<ReplySlot> wider(slots_.empty() ? kFirstSlots : slots_.size() * 2);
   for (uint32_t sequence = head_; sequence != tail_; ++sequence) {

@@ -68,7 +68,7 @@ bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_v
 }
 
 /// What CLIENT PAUSE WRITE holds back: whatever may change something at other nodes or clients.
-bool may_write(const CommandSpec* spec, const Transaction& transaction) {
+[[gnu::noinline]] bool may_write(const CommandSpec* spec, const Transaction& transaction) {
   if (spec == nullptr) {
     return false;
   }
@@ -210,7 +210,7 @@ bool Session::is_held_up() {
 }
 
 /// Parses what has been read. False: nothing more for now.
-bool Session::parse_batch() {
+[[gnu::flatten]] bool Session::parse_batch() {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
@@ -259,7 +259,7 @@ void Session::add_to_batch(std::span<const std::string_view> args) {
   }
 }
 
-void Session::refuse_protocol(ParseStatus status) {
+[[gnu::noinline]] void Session::refuse_protocol(ParseStatus status) {
   ++hub_.stats().protocol_errors;
   const std::string reason(parser_.error_text());
   if (status == ParseStatus::kError) {
@@ -283,7 +283,7 @@ bool Session::has_room_for_answer(const CommandSpec& spec,
 }
 
 /// False: stalled, to be tried again.
-bool Session::execute_next() {
+[[gnu::flatten]] bool Session::execute_next() {
   if (!has_room()) {
     return false;
   }
@@ -342,7 +342,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   return true;
 }
 
-void Session::reject(const CommandSpec* spec, std::string_view text) {
+[[gnu::noinline]] void Session::reject(const CommandSpec* spec, std::string_view text) {
   const bool is_exec = spec != nullptr && spec->id == CommandId::kExec;
   std::string abort_text;
   if (transaction_.queueing()) {
@@ -368,7 +368,8 @@ void Session::reject(const CommandSpec* spec, std::string_view text) {
 }
 
 /// A queue is as bounded as the buffer that its commands came through.
-void Session::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
+[[gnu::noinline]] void Session::queue(const CommandSpec& spec,
+                                      std::span<const std::string_view> args) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
   if (!transaction_.broken() && transaction_.queued_bytes() + Transaction::bytes_of(args) > limit) {
     transaction_.give_up();

@@ -356,9 +356,12 @@ class Session {
   void flush_pushed();
   void end_waiter();
   void note_latency(const ReplySlot& slot, std::span<const std::string_view> args);
+  void note_slow(const ReplySlot& slot, std::span<const std::string_view> args, uint64_t took_us);
   void show_to_monitors(const CommandSpec& spec, std::span<const std::string_view> args);
   void stop_listening();
-  bool only_listens() const;
+  bool only_listens() const {
+    return listened_ != nullptr && !listened_->empty() && resp_version() == RespVersion::kResp2;
+  }
   void changed();
   void keep_last_written_key() {
     if (newly_written_key_.data() != nullptr) {

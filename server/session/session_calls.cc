@@ -21,6 +21,12 @@ void Session::note_latency(const ReplySlot& slot, std::span<const std::string_vi
       slot.spec->has(CommandFlag::kSkipSlowlog)) {
     return;
   }
+  note_slow(slot, args, took_us);
+}
+
+[[gnu::noinline]] void Session::note_slow(const ReplySlot& slot,
+                                          std::span<const std::string_view> args,
+                                          uint64_t took_us) {
   std::string packed;
   if (slot.shown.empty()) {
     pack_slow_args(*slot.spec, args, &packed);

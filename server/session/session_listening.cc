@@ -59,10 +59,6 @@ void Session::stop_listening() {
   }
 }
 
-bool Session::only_listens() const {
-  return listened_ != nullptr && !listened_->empty() && resp_version() == RespVersion::kResp2;
-}
-
 std::optional<uint32_t> Session::last_reply_about_keys() {
   for (uint32_t sequence = slots_.head() + slots_.size(); sequence-- != slots_.head();) {
     const CommandSpec* spec = slots_.at(sequence).spec;

@@ -77,7 +77,7 @@ void Session::flush_ready() {
   check_output_limit();
 }
 
-void Session::end_waiter() {
+[[gnu::noinline]] void Session::end_waiter() {
   if (waiter_ != nullptr) {
     std::exchange(waiter_, nullptr)->replied();
     hub_.await_time(*this, 0);

@@ -26,14 +26,13 @@ void DirectStore::load(const KeyRef& key, StoreToken token) {
 
 StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durability, StoreToken) {
   encode_stored_key(key, &stored_key_);
-  plugins::Status status;
-  if (record.empty()) {
+  if (record.empty()) [[unlikely]] {
     batch_.clear();
     batch_.remove(stored_key_);
-    status = engine_.apply(batch_, plugins::Durability::kNone);
-  } else {
-    status = engine_.put(stored_key_, record, plugins::Durability::kNone);
   }
+  const plugins::Status status = record.empty()
+                                     ? engine_.apply(batch_, plugins::Durability::kNone)
+                                     : engine_.put(stored_key_, record, plugins::Durability::kNone);
   if (!status.ok()) {
     ++failed_writes_;
     return StoreStatus::kFailed;

@@ -120,9 +120,7 @@ Status SplitRecords::put(std::string_view key, std::string_view value,
       !is_in_parts(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }
-  WriteBatch batch;
-  batch.put(key, value);
-  return apply(batch, durability);
+  return Engine::put(key, value, durability);
 }
 
 Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durability,

@@ -22,7 +22,7 @@ std::vector<std::string> keys_in(const OrderedIndex& index) {
 void insert(OrderedIndex* index, const std::string& key) {
   const OrderedIndex::Position position = index->lower_bound(key);
   ASSERT_FALSE(position.found) << key;
-  index->insert(position, make_record(key, key));
+  index->insert(position, index->records().make(key, key));
 }
 
 // The keys differ only far behind the prefix, so every search is settled by comparing records.
@@ -61,7 +61,7 @@ TEST(OrderedIndexTest, GroupsSplitAndVanishAgain) {
   for (const std::string& key : keys) {
     const OrderedIndex::Position position = index.lower_bound(key);
     ASSERT_TRUE(position.found);
-    free_record(index.erase(position));
+    index.records().free(index.erase(position));
   }
   EXPECT_EQ(index.size(), 0u);
   EXPECT_TRUE(keys_in(index).empty());
@@ -93,26 +93,78 @@ TEST(OrderedIndexTest, DescendingInsertsKeepTheOrder) {
 }
 
 TEST(RecordTest, LongKeysAndEmptyValuesKeepTheirBytes) {
+  Records records;
   for (const std::size_t key_bytes : {1u, 254u, 255u, 256u, 100000u}) {
     const std::string key(key_bytes, 'k');
     for (const std::string& value : {std::string(), std::string("v"), std::string(5000, 'v')}) {
-      const Record record = make_record(key, value);
+      const Record record = records.make(key, value);
       EXPECT_EQ(view_record(record).key, key);
       EXPECT_EQ(view_record(record).value, value);
-      free_record(record);
+      records.free(record);
     }
   }
 }
 
 TEST(RecordTest, AValueIsOverwrittenInPlaceOnlyWhereItFitsAndFillsTheBlock) {
-  const Record record = make_record("key", std::string(1000, 'a'));
+  Records records;
+  const Record record = records.make("key", std::string(1000, 'a'));
   EXPECT_TRUE(overwrite_in_place(record, std::string(990, 'b')));
   EXPECT_EQ(view_record(record).value, std::string(990, 'b'));
   EXPECT_EQ(view_record(record).key, "key");
   EXPECT_FALSE(overwrite_in_place(record, std::string(2000, 'c')));
   EXPECT_FALSE(overwrite_in_place(record, "tiny"));
   EXPECT_EQ(view_record(record).value, std::string(990, 'b'));
-  free_record(record);
+  records.free(record);
+}
+
+TEST(RecordTest, NoValueTakesARecordAcrossTheLineBetweenSmallAndLarge) {
+  constexpr std::size_t kFitting = BlockPool::kBlockBytesMax - 5 - 3;
+  Records records;
+  const Record small = records.make("key", std::string(kFitting, 'a'));
+  EXPECT_FALSE(records.any_large());
+  const Record large = records.make("key", std::string(kFitting + 1, 'a'));
+  EXPECT_TRUE(records.any_large());
+  EXPECT_FALSE(overwrite_in_place(small, std::string(kFitting + 1, 'b')));
+  EXPECT_FALSE(overwrite_in_place(large, std::string(kFitting, 'b')));
+  EXPECT_TRUE(overwrite_in_place(small, std::string(kFitting - 7, 'b')));
+  EXPECT_FALSE(overwrite_in_place(small, std::string(kFitting - 8, 'b')));
+  records.free(small);
+  records.free(large);
+  EXPECT_EQ(records.block_bytes(), 0u);
+}
+
+TEST(BlockPoolTest, BlocksKeepTheirBytesWhileOthersComeAndGo) {
+  BlockPool pool;
+  std::mt19937_64 random(1);
+  std::vector<std::pair<char*, std::string>> held;
+  for (int i = 0; i < 200'000; ++i) {
+    const bool grows = i / 50'000 % 2 == 0;
+    if (held.empty() || random() % 4 < (grows ? 3U : 1U)) {
+      const std::string bytes(1 + random() % 8 * 73, static_cast<char>(random()));
+      held.emplace_back(pool.take(bytes.size()), bytes);
+      bytes.copy(held.back().first, bytes.size());
+      continue;
+    }
+    std::swap(held[random() % held.size()], held.back());
+    const auto& [block, bytes] = held.back();
+    ASSERT_EQ(std::string_view(block, bytes.size()), bytes);
+    pool.give_back(block);
+    held.pop_back();
+  }
+}
+
+TEST(BlockPoolTest, EmptyPagesAreGivenBackButOne) {
+  BlockPool pool;
+  std::vector<char*> blocks(100'000);
+  for (char*& block : blocks) {
+    block = pool.take(100);
+  }
+  EXPECT_LT(pool.memory_bytes(), blocks.size() * 105);
+  std::shuffle(blocks.begin(), blocks.end(), std::mt19937_64(1));
+  for (char* block : blocks) {
+    pool.give_back(block);
+  }
+  EXPECT_EQ(pool.memory_bytes(), BlockPool::kPageBytes);
 }
 
 }  // namespace
