@@ -2,8 +2,11 @@
 // the first touch of 100 MB costs 25,000 page faults, which take 40 ms, and half a second in some
 // virtual machines: time in which a worker serves nobody.
 //
-// Linked into the server alone, with --wrap=malloc for what its own code allocates without new.
+// Giving 100 MB of small pages back takes 10 ms, so a thread of its own does that.
+//
+// Linked into the server alone, with --wrap for what its own code allocates without new.
 
+#include <malloc.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -11,8 +14,12 @@
 #include <cstdlib>
 #include <new>
 
+#include "server/node/background_thread.h"
+
 extern "C" void* __real_malloc(size_t size);  // NOLINT(bugprone-reserved-identifier): the linker's
 extern "C" void* __wrap_malloc(size_t size);  // NOLINT(bugprone-reserved-identifier): names
+extern "C" void __real_free(void* memory);    // NOLINT(bugprone-reserved-identifier)
+extern "C" void __wrap_free(void* memory);    // NOLINT(bugprone-reserved-identifier)
 
 namespace {
 
@@ -30,7 +37,22 @@ void ask_for_huge_pages(void* memory, size_t size) {
   }
 }
 
+constexpr size_t kFreedAsideBytes = size_t{16} << 20;
+
+[[gnu::noinline]] void free_aside(void* memory) noexcept {
+  try {
+    static auto* const kThread = new kindred::BackgroundThread();  // others may free up to the end
+    kThread->post([memory] { __real_free(memory); });
+  } catch (const std::exception&) {
+    __real_free(memory);  // no thread or no memory to be had
+  }
+}
+
 }  // namespace
+
+void __wrap_free(void* memory) {
+  malloc_usable_size(memory) < kFreedAsideBytes ? __real_free(memory) : free_aside(memory);
+}
 
 void* __wrap_malloc(size_t size) {
   void* memory = __real_malloc(size);
@@ -54,9 +76,9 @@ void* operator new(size_t size) {
 }
 
 void operator delete(void* memory) noexcept {
-  std::free(memory);
+  __wrap_free(memory);
 }
 
-void operator delete(void* memory, size_t) noexcept {
-  std::free(memory);
+void operator delete(void* memory, size_t size) noexcept {
+  size < kFreedAsideBytes ? __real_free(memory) : free_aside(memory);
 }

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -181,6 +182,9 @@ struct OpenOptions {
   // The files are known to be damaged: open what can be opened, for reading; what is lost is lost.
   // Without it an engine that notices damage at opening reports kCorruption. Not for plugins.
   bool salvages = false;
+  // Called again and again, on the caller's thread, while a value of many megabytes is read or
+  // written. May be empty. Not for plugins.
+  std::function<void(std::string_view key)> on_progress = {};
 };
 
 // `engine` is set exactly when `status` is ok.

@@ -31,9 +31,11 @@ constexpr char kDirectory[] = "/large-values";
 // never comes back: then the file may go.
 class LargeValuesEngine final : public Engine {
  public:
-  LargeValuesEngine(std::unique_ptr<Engine> engine, const std::string& dir,
+  LargeValuesEngine(std::unique_ptr<Engine> engine, const OpenOptions& options,
                     std::uint64_t file_value_bytes)
-      : engine_(std::move(engine)), files_(dir), file_value_bytes_(file_value_bytes) {}
+      : engine_(std::move(engine)),
+        files_(options.dir + kDirectory, options.on_progress),
+        file_value_bytes_(file_value_bytes) {}
 
   ~LargeValuesEngine() override { static_cast<void>(close()); }
 
@@ -64,7 +66,7 @@ class LargeValuesEngine final : public Engine {
         return status;
       }
       const Reference reference = Reference::decode(*value);
-      status = files_.read(reference, value);
+      status = files_.read(reference, key, value);
       if (!status.not_found()) {
         return status;
       }
@@ -131,7 +133,7 @@ class LargeValuesEngine final : public Engine {
       if (!Reference::is_one(found)) {
         return visitor(key, found);
       }
-      failure = files_.read(Reference::decode(found), &value);
+      failure = files_.read(Reference::decode(found), key, &value);
       if (failure.not_found()) {
         failure = get(key, &value);  // as it is by now
       }
@@ -426,8 +428,7 @@ EngineFactory with_large_values(EngineFactory factory) {
     if (!opened.status.ok()) {
       return opened;
     }
-    auto engine = std::make_unique<LargeValuesEngine>(std::move(opened.engine),
-                                                      options.dir + kDirectory, bytes);
+    auto engine = std::make_unique<LargeValuesEngine>(std::move(opened.engine), options, bytes);
     if (Status status = engine->start(options.salvages); !status.ok()) {
       return {std::move(status), nullptr};
     }

@@ -27,7 +27,11 @@ constexpr std::size_t kHeadBytes = 16;
 constexpr std::string_view kSuffix = ".value";
 constexpr char kUnfinished[] = "/unfinished";
 // What is written at once, and so what a sync of another file may wait for.
-constexpr std::size_t kPieceBytes = std::size_t{1} << 20;
+constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
+// What takes less is over before anybody wonders.
+constexpr std::size_t kUntoldBytes = std::size_t{4} << 20;
+
+using Wrote = std::function<void(std::size_t done_bytes)>;
 
 // A reference is this mark, the file's number (8) and the value's length (8).
 constexpr std::string_view kReferenceMark("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
@@ -86,7 +90,7 @@ int write_all(const File& file, std::string_view bytes) {
 
 // Each piece is with the device before the next one is written. What gathers in memory would be
 // written by whoever syncs next: file systems commit together what all have written.
-int write_steadily(const File& file, std::string_view bytes, off_t at) {
+int write_steadily(const File& file, std::string_view bytes, off_t at, const Wrote& wrote) {
   while (!bytes.empty()) {
     const std::string_view piece = bytes.substr(0, kPieceBytes);
     if (const int error = write_all(file, piece); error != 0) {
@@ -98,18 +102,20 @@ int write_steadily(const File& file, std::string_view bytes, off_t at) {
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
     at += static_cast<off_t>(piece.size());
     bytes.remove_prefix(piece.size());
+    wrote(static_cast<std::size_t>(at));
   }
   return 0;
 }
 
-int write_file(const std::string& path, std::string_view head, std::string_view value) {
+int write_file(const std::string& path, std::string_view head, std::string_view value,
+               const Wrote& wrote) {
   const File file(path, O_WRONLY | O_CREAT | O_TRUNC);
   if (!file.is_open()) {
     return errno;
   }
   int error = write_all(file, head);
   if (error == 0) {
-    error = write_steadily(file, value, static_cast<off_t>(head.size()));
+    error = write_steadily(file, value, static_cast<off_t>(head.size()), wrote);
   }
   return error == 0 && ::fdatasync(file.get()) != 0 ? errno : error;
 }
@@ -128,8 +134,9 @@ Status make_directory(const std::string& dir) {
   return error == 0 ? Status() : error_of("sync", parent, error);
 }
 
-Status read_all(const File& file, const std::string& path, std::string* to, off_t at) {
-  std::size_t done = 0;
+// `to` is the file from `at` on; its first `done` bytes were read before.
+Status read_all(const File& file, const std::string& path, std::string* to, off_t at,
+                std::size_t done = 0) {
   while (done < to->size()) {
     const ssize_t got =
         ::pread(file.get(), to->data() + done, to->size() - done, at + static_cast<off_t>(done));
@@ -230,7 +237,8 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
 
   const std::string path = path_of(file);
   const std::string unfinished = dir_ + kUnfinished;
-  int error = write_file(unfinished, head, value);
+  int error = write_file(unfinished, head, value,
+                         [&](std::size_t done_bytes) { tell_progress(key, done_bytes); });
   if (error == 0) {
     error = ::rename(unfinished.c_str(), path.c_str()) == 0 ? sync_directory(dir_) : errno;
   }
@@ -242,7 +250,8 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
   return Status();
 }
 
-Status ValueFiles::read(const Reference& reference, std::string* value) const {
+Status ValueFiles::read(const Reference& reference, std::string_view key,
+                        std::string* value) const {
   const std::string path = path_of(reference.file);
   const File file(path, O_RDONLY);
   if (!file.is_open()) {
@@ -253,8 +262,22 @@ Status ValueFiles::read(const Reference& reference, std::string* value) const {
   if (size < kHeadBytes + reference.bytes) {
     return damaged(path);
   }
-  value->resize(reference.bytes);
-  return read_all(file, path, value, static_cast<off_t>(size - reference.bytes));
+  value->clear();
+  value->reserve(reference.bytes);
+  Status status;
+  while (status.ok() && value->size() < reference.bytes) {
+    const std::size_t done = value->size();
+    value->resize(std::min<std::uint64_t>(reference.bytes, done + kPieceBytes));
+    status = read_all(file, path, value, static_cast<off_t>(size - reference.bytes), done);
+    tell_progress(key, done);
+  }
+  return status;
+}
+
+void ValueFiles::tell_progress(std::string_view key, std::size_t done_bytes) const {
+  if (on_progress_ && done_bytes >= kUntoldBytes) {
+    on_progress_(key);
+  }
 }
 
 Status ValueFiles::read_key(std::uint64_t file, std::string* key,

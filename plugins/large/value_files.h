@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,7 +32,10 @@ struct Reference {
 // itself.
 class ValueFiles {
  public:
-  explicit ValueFiles(std::string dir) : dir_(std::move(dir)) {}
+  // `on_progress`: see OpenOptions.
+  using OnProgress = std::function<void(std::string_view key)>;
+  explicit ValueFiles(std::string dir, OnProgress on_progress = {})
+      : dir_(std::move(dir)), on_progress_(std::move(on_progress)) {}
 
   // Frees the space of what a crash left half written; a device that takes no writes keeps it.
   void remove_unfinished() const;
@@ -42,7 +46,7 @@ class ValueFiles {
   // more than one. Where it fails nothing is left.
   Status write(std::uint64_t file, std::string_view key, std::string_view value) const;
   // kNotFound where there is no such file, kCorruption where it has lost its end.
-  Status read(const Reference& reference, std::string* value) const;
+  Status read(const Reference& reference, std::string_view key, std::string* value) const;
   // Whose value it holds, and how long that is.
   Status read_key(std::uint64_t file, std::string* key, std::uint64_t* value_bytes) const;
   // One that is not there is no error.
@@ -53,8 +57,10 @@ class ValueFiles {
 
  private:
   std::string path_of(std::uint64_t file) const;
+  void tell_progress(std::string_view key, std::size_t done_bytes) const;
 
   const std::string dir_;
+  const OnProgress on_progress_;
 };
 
 }  // namespace kindred::plugins::large

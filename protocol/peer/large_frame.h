@@ -23,6 +23,7 @@ struct LargeFrame {
   Value rest;                         // owned
   std::string_view end;               // a constant
   MessageId id = 0;                   // of its message; 0 where it has none
+  uint64_t key_hash = 0;  // of the record in it, where others are to be told that it moves
 
   size_t size() const { return begin.size() + rest.size() + end.size(); }
   /// The bytes from `at` on, as far as they lie in one piece.

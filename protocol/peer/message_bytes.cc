@@ -335,8 +335,13 @@ char* store_body(char* to, const PassOnReply& message) {
     return to;
   }
   const Outcome& outcome = *message.outcome;
-  to = store_enum(to, outcome.code);
-  to = store_le(to, outcome.needed);
+  if (outcome.code == OutcomeCode::kRecordTooLarge) {
+    to = store_bool(store_enum(to, OutcomeCode::kTooLong), true);
+  } else if (outcome.code == OutcomeCode::kNoRoomForRecord) {
+    to = store_bool(store_enum(to, OutcomeCode::kStorageFull), true);
+  } else {
+    to = store_le(store_enum(to, outcome.code), outcome.needed);
+  }
   to = store_le(to, outcome.seen);
   to = store_enum(to, outcome.unmet);
   to = store_le(to, static_cast<uint8_t>((outcome.strict ? outcome_flag::kStrict : 0) |

@@ -278,6 +278,13 @@ bool MessageReader::read_pass_on_reply(ByteReader& body) {
 bool MessageReader::read_outcome(ByteReader& body) {
   outcome_.code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kMembersTooOld);
   outcome_.needed = body.u8();
+  if (outcome_.needed == 1 && outcome_.code == OutcomeCode::kTooLong) {
+    outcome_.code = OutcomeCode::kRecordTooLarge;
+    outcome_.needed = 0;
+  } else if (outcome_.needed == 1 && outcome_.code == OutcomeCode::kStorageFull) {
+    outcome_.code = OutcomeCode::kNoRoomForRecord;
+    outcome_.needed = 0;
+  }
   outcome_.seen = body.u8();
   outcome_.unmet = read_enum(body, QuorumPart::kCopies, QuorumPart::kDurable);
   const uint8_t flags = body.u8();

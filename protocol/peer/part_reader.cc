@@ -53,8 +53,11 @@ FrameStatus PartReader::begin(std::string_view part) {
   if (is_foreign(header, cluster_id_)) {
     return fail(FrameError::kForeignCluster);
   }
-  frame_ = ByteBlock::make(
-      static_cast<uint32_t>(kHeadRoomBytes + kFrameHeaderBytes + header.payload_bytes));
+  // Grown, not made so large: that would bring huge pages, and the first touch of one takes
+  // milliseconds.
+  frame_ = ByteBlock::make(0);
+  ByteBlock::grow(&frame_,
+                  static_cast<uint32_t>(kHeadRoomBytes + kFrameHeaderBytes + header.payload_bytes));
   id_ = first_message_id(part);
   hash_.reset();
   return FrameStatus::kNeedMore;

@@ -156,6 +156,14 @@ bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions,
   return key->slot == slot && key->hash == hash;
 }
 
+uint64_t hash_in_stored_key(std::string_view stored) {
+  ByteReader reader(stored);
+  const auto kind = static_cast<StoredKind>(reader.u8());
+  static_cast<void>(reader.raw((kind == StoredKind::kHint ? kHintTargetBytes : 0) + 2));
+  const uint64_t hash = __builtin_bswap64(reader.u64());
+  return kind == StoredKind::kRecord || kind == StoredKind::kHint ? hash : 0;
+}
+
 bool comes_before(const KeyRef& a, const KeyRef& b) {
   return std::tuple(a.hint_for, a.slot, a.hash, a.key.size(), a.key) <
          std::tuple(b.hint_for, b.slot, b.hash, b.key.size(), b.key);

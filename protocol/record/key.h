@@ -38,6 +38,9 @@ void encode_stored_key(const KeyRef& key, std::string* out);
 [[nodiscard]] bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions,
                                      KeyRef* key);
 
+/// KeyRef::hash of the stored key of a record or a hint, unchecked; 0 for any other.
+[[nodiscard]] uint64_t hash_in_stored_key(std::string_view stored);
+
 /// The order of stored keys.
 [[nodiscard]] bool comes_before(const KeyRef& a, const KeyRef& b);
 

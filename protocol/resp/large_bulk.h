@@ -28,6 +28,7 @@ class LargeBulk {
   }
 
   size_t size() const { return size_; }
+  size_t length() const { return length_; }
   size_t capacity_bytes() const { return block_->size(); }
   bool is_whole() const { return size_ == length_; }
 

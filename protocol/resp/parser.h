@@ -74,6 +74,8 @@ class RequestParser {
 
   // Bytes received and not yet handed out as requests.
   size_t buffered_bytes() const { return end_ - begin_ + apart_bytes_; }
+  // The announced length of a large argument that is on its way; 0: none is.
+  size_t arriving_bytes() const { return reads_apart() ? arriving_->length() : 0; }
   // Bytes allocated for the receive buffer and the argument views.
   size_t capacity_bytes() const;
 

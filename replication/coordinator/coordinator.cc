@@ -333,7 +333,8 @@ void Coordinator::on_due(uint64_t id, Now now) {
   if (now.mono_us < op->deadline_us) {
     return on_wait(*op, now);
   }
-  if (const uint64_t patient_us = core_.patient_until_us(message_id(*op)); patient_us != 0) {
+  if (const uint64_t patient_us = core_.patient_until_us(message_id(*op), op->key.hash());
+      patient_us != 0) {
     const uint64_t due_us =
         patient_us + kLargePatience * core_.config.request_timeout_ms * kUsPerMs;
     if (now.mono_us < due_us) {

@@ -182,11 +182,13 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
   if (batch->phase == Batch::Phase::kSettling) {
     return settle(*batch, now);
   }
-  if (now.mono_us >= batch->deadline_us && core_.patient_until_us(id) > now.mono_us) {
-    batch->deadline_us = core_.patient_until_us(id);
-    return deadlines_.add(id, batch->deadline_us);  // a large state is on its way
-  }
   if (now.mono_us >= batch->deadline_us) {
+    for (const Batch::Key& one : batch->keys) {
+      batch->deadline_us = std::max(batch->deadline_us, core_.patient_until_us(id, one.key.hash()));
+    }
+    if (now.mono_us < batch->deadline_us) {
+      return deadlines_.add(id, batch->deadline_us);  // a large state is on its way
+    }
     return batch->phase != Batch::Phase::kLooking
                ? fail_unknown(*batch, now)
                : fail_all(*batch, OutcomeCode::kNoQuorumRead, batch->quorum.modify_read,

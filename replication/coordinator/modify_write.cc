@@ -197,8 +197,8 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
     bytes += one.record.size() + (writes.size() > 1 ? one.key.key.size() : 0);
   }
   written_bytes_ += bytes;
-  if (bytes > kRecordBytesMax) {
-    return fail_all(batch, OutcomeCode::kTooLong, 0, 0, now);
+  if (const OutcomeCode error = core_.size_error(bytes); error != OutcomeCode::kOk) {
+    return fail_all(batch, error, 0, 0, now);
   }
   const Outgoing sent = outgoing(batch, writes);
   if (needs_vote(batch)) {

@@ -127,8 +127,8 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
   op.stage = Op::Stage::kWriting;
   write.phase = Phase::kSent;
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
-  if (record.size() > kRecordBytesMax) {
-    return fail(op, OutcomeCode::kTooLong, 0, 0, now);
+  if (const OutcomeCode error = core_.size_error(record.size()); error != OutcomeCode::kOk) {
+    return fail(op, error, 0, 0, now);
   }
   if (write.has_version && write.version.value.size() >= kLargeValueBytes &&
       !state.siblings.empty() && state.siblings.back().dot == write.version.dot) {

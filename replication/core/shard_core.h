@@ -162,9 +162,9 @@ class ShardCore {
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
   /// Until when to wait for what parts of large messages of this id bring, which move or lately
-  /// did; 0: there are none.
-  uint64_t patient_until_us(MessageId id) const {
-    const uint64_t moved_us = large.moved_us(id);
+  /// did, or for work on a large record of the key; 0: there are none.
+  uint64_t patient_until_us(MessageId id, uint64_t key_hash = 0) const {
+    const uint64_t moved_us = std::max(large.moved_us(id), large.moved_us(key_hash));
     return moved_us != 0 ? moved_us + uint64_t{config.request_timeout_ms} * 1000 : 0;
   }
   /// Where the key is of another partition than it says: by its name, and this shard's document.
@@ -293,6 +293,13 @@ class ShardCore {
                                           Durability durability, StoreToken token, Now now);
   /// False while the engine refuses: commit(), commit_hint() and erase_hint() don't ask it then.
   bool takes_writes() const { return storage == StorageTrouble::kNone; }
+  /// Why records of so many bytes can't be written; kOk where they can.
+  OutcomeCode size_error(size_t bytes) const {
+    return bytes < kLargeValueBytes    ? OutcomeCode::kOk
+           : bytes > kRecordBytesMax   ? OutcomeCode::kRecordTooLarge
+           : large.has_room_for(bytes) ? OutcomeCode::kOk
+                                       : OutcomeCode::kNoRoomForRecord;
+  }
   /// What a client is told whose write nobody could keep.
   OutcomeCode storage_error() const;
   /// What to say of the copy's states in messages.

@@ -2,10 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
+#include "replication/ports/ports.h"
 
 namespace kindred {
 
@@ -25,8 +27,26 @@ class LargeRecordPorts {
   /// What share() gave in an earlier step is used again in this one.
   virtual void take_up(const Value& /*kept*/) {}
   /// When parts of a large message of this id last moved, sent or on their way here, by
-  /// Now::mono_us; 0: none lately. A deadline is for a lack of progress, not for size.
+  /// Now::mono_us; 0: none lately. For a key's hash: when any node last read, computed, wrote or
+  /// sent a large record of it. A deadline is for a lack of progress, not for size.
   [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }
+  /// Whether the disk can take a record of so many bytes, and small ones after it.
+  [[nodiscard]] virtual bool has_room_for(size_t /*bytes*/) { return true; }
+
+  /// Work on a value that would hold the shard's thread up.
+  struct Aside {
+    uint64_t key_hash = 0;
+    size_t bytes = 0;  // about what it copies
+    /// On another thread. Returns the state to be written; never_written(): none.
+    std::function<State()> compute;
+    /// A later step. `record`: of that state, for take_up_made(); empty where there is none.
+    std::function<void(Value record, Now now)> then;
+  };
+  [[nodiscard]] virtual bool runs_aside() const { return false; }
+  /// Only where runs_aside().
+  virtual void run_aside(Aside&& /*work*/) {}
+  /// take_up() of such a record: it is not checked, nor encoded again.
+  virtual void take_up_made(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };
 
 }  // namespace kindred

@@ -189,6 +189,10 @@ enum class OutcomeCode : uint8_t {
   kTooManyElements,  // a collection would have more than kElementsMax; nothing applied
   kMembersTooOld,    // an owner is of a version that can't run it; nothing applied
   kKeyMoves,  // it has not reached its new place (Regrouping); nothing applied. Never between nodes
+  // Nothing applied. Between nodes these are kTooLong and kStorageFull with `needed` 1, which all
+  // versions can read.
+  kRecordTooLarge,   // above kRecordBytesMax
+  kNoRoomForRecord,  // the coordinator's disk is not full, but would be
 };
 
 /// The parts of a quorum: any copies, primaries, synced copies.

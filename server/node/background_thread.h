@@ -44,12 +44,12 @@ class BackgroundThread {
         if (jobs_.empty()) {
           return;
         }
-        jobs.clear();
         jobs.swap(jobs_);
       }
-      for (const auto& job : jobs) {
-        job();
+      for (auto& job : jobs) {
+        std::exchange(job, nullptr)();  // what it holds goes with it
       }
+      jobs.clear();
     }
   }
 

@@ -21,9 +21,14 @@ struct ClientConnections::Client final : TcpHandler {
     session->commit(bytes);
     owner.before_commands_();
     session->process();
+    if (session->arriving_value_bytes() >= LargePace::kValueBytesMin) {
+      owner.pause(*this, bytes);
+    } else {
+      owner.pace_.note_small_request(owner.hub_.service().mono_us());
+    }
     // A session that waits holds views of its buffer: nothing may be read into it.
     // After a long read it is others' turn; update() lets it go on.
-    if (!session->wants_read() || bytes >= LargeBulk::kReadBytesMax) {
+    if (!session->wants_read() || is_paused || bytes >= LargeBulk::kReadBytesMax) {
       connection->stop_reading();
     }
   }
@@ -42,13 +47,15 @@ struct ClientConnections::Client final : TcpHandler {
   ClientConnections& owner;
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
+  bool is_paused = false;
 };
 
-ClientConnections::ClientConnections(Loop& loop, SessionHub& hub,
+ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
                                      std::function<void()> before_commands,
                                      std::function<void(std::string_view)> closed)
     : loop_(loop),
       hub_(hub),
+      pace_(pace),
       before_commands_(std::move(before_commands)),
       closed_(std::move(closed)),
       held_check_(loop,
@@ -67,10 +74,12 @@ ClientConnections::ClientConnections(Loop& loop, SessionHub& hub,
                     before_commands_();
                     hub_.look_after_sessions();
                   }),
-      next_turn_(loop, [this] {
-        before_commands_();
-        hub_.begin_turn();
-      }) {}
+      next_turn_(loop,
+                 [this] {
+                   before_commands_();
+                   hub_.begin_turn();
+                 }),
+      pause_end_(loop, [this] { end_pauses(); }) {}
 
 ClientConnections::~ClientConnections() = default;
 
@@ -122,8 +131,47 @@ void ClientConnections::watch_times() {
   if (hub_.any_watched() && !look_after_.active()) {
     look_after_.start(kLookAfterMs);
   }
+  if (!paused_.empty() && !pause_end_.active()) {
+    pause_end_.start(pause_ms_);
+  }
   if (hub_.any_yields() && !next_turn_.active()) {
     next_turn_.start(0);
+  }
+}
+
+void ClientConnections::send_output(Client& client) {
+  Session& session = *client.session;
+  for (std::string_view output; !(output = session.output()).empty();) {
+    const bool is_paced = session.leaving_value_bytes() >= LargePace::kValueBytesMin;
+    if (is_paced && client.is_paused) {
+      return;
+    }
+    const size_t taken =
+        client.connection->send(is_paced ? output.substr(0, LargePace::kPieceBytes) : output);
+    if (taken == 0) {
+      return;
+    }
+    session.consumed(taken);
+    if (is_paced) {
+      pause(client, taken);
+    }
+  }
+}
+
+/// For one turn of the loop at least.
+void ClientConnections::pause(Client& client, size_t moved_bytes) {
+  pause_ms_ = stopping_ ? 0 : pace_.pause_ms(moved_bytes, Loop::mono_us());
+  client.is_paused = true;
+  paused_.push_back(client.session->id());
+}
+
+void ClientConnections::end_pauses() {
+  before_commands_();
+  for (const SessionId id : std::exchange(paused_, {})) {
+    if (hub_.find(id) != nullptr) {
+      clients_[id.index]->is_paused = false;
+      update(id);
+    }
   }
 }
 
@@ -133,17 +181,7 @@ void ClientConnections::update(SessionId id) {
     return;
   }
   Client& client = *clients_[id.index];
-  while (true) {
-    const std::string_view output = session->output();
-    if (output.empty()) {
-      break;
-    }
-    const size_t taken = client.connection->send(output);
-    if (taken == 0) {
-      break;
-    }
-    session->consumed(taken);
-  }
+  send_output(client);
   const bool is_draining = client.connection->draining();
   session->note_undelivered(
       is_draining || session->login_needed() ? client.connection->undelivered_bytes() : 0);
@@ -156,7 +194,7 @@ void ClientConnections::update(SessionId id) {
   if (session->is_ending()) {
     session->watch();
   }
-  if (session->wants_read() && !stopping_) {
+  if (session->wants_read() && !stopping_ && !client.is_paused) {
     client.connection->start_reading();
   } else {
     client.connection->stop_reading();

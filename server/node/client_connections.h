@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/io/tcp.h"
+#include "server/node/large_pace.h"
 #include "server/session/hub.h"
 #include "server/tls/tls_context.h"
 
@@ -19,7 +20,8 @@ class ClientConnections {
  public:
   /// `before_commands` runs before sessions execute what was read. `closed` runs after a client has
   /// gone, with the reason that is worth a log line, or an empty one.
-  ClientConnections(Loop& loop, SessionHub& hub, std::function<void()> before_commands,
+  ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
+                    std::function<void()> before_commands,
                     std::function<void(std::string_view)> closed);
   ~ClientConnections();
   ClientConnections(const ClientConnections&) = delete;
@@ -44,11 +46,15 @@ class ClientConnections {
   struct Client;
 
   void update(SessionId id);
+  void send_output(Client& client);
+  void pause(Client& client, size_t moved_bytes);
+  void end_pauses();
   void watch_times();
   void end(Client& client, std::string_view reason);
 
   Loop& loop_;
   SessionHub& hub_;
+  LargePace& pace_;
   const std::function<void()> before_commands_;
   const std::function<void(std::string_view)> closed_;
   std::vector<std::unique_ptr<Client>> clients_;  // by SessionId::index
@@ -57,7 +63,10 @@ class ClientConnections {
   Timer wait_check_;                       // while clients wait for keys
   std::optional<uint64_t> wait_check_ms_;  // when it fires
   Timer look_after_;                       // while sessions are to be looked after
-  Timer next_turn_;  // while sessions have more to do than others can wait for
+  Timer next_turn_;                // while sessions have more to do than others can wait for
+  std::vector<SessionId> paused_;  // between two pieces of a very large value
+  uint64_t pause_ms_ = 0;          // of the last of them
+  Timer pause_end_;
   size_t open_count_ = 0;
   bool stopping_ = false;
 };

@@ -15,17 +15,27 @@ namespace kindred {
 class LargeWork {
  public:
   /// That often.
-  static constexpr uint64_t kTellUs = 200'000;
+  static constexpr uint64_t kTellUs = 50'000;
+  /// In place of a node that waits: the id is a key's hash then.
+  static constexpr NodeId kAnybody = 0;
   static constexpr uint64_t kSlowestBytesPerS = 4 << 20;
 
   bool empty() const { return works_.empty(); }
   /// `waits`: who goes by `id`. One that is there begins anew.
   void begin(NodeId waits, MessageId id, size_t bytes, uint64_t now_us) {
     end(waits, id);
-    works_.push_back({waits, id, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
+    works_.push_back({waits, id, bytes, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
   }
   void end(NodeId waits, MessageId id) {
     std::erase_if(works_, [&](const Work& work) { return work.waits == waits && work.id == id; });
+  }
+  /// Of all that this one waits for.
+  size_t bytes_for(NodeId waits) const {
+    size_t bytes = 0;
+    for (const Work& work : works_) {
+      bytes += work.waits == waits ? work.bytes : 0;
+    }
+    return bytes;
   }
 
   /// Calls `tell(waits, id)` for each, and forgets those that have taken too long.
@@ -41,6 +51,7 @@ class LargeWork {
   struct Work {
     NodeId waits = 0;
     MessageId id = 0;
+    size_t bytes = 0;
     uint64_t until_us = 0;
   };
   std::vector<Work> works_;

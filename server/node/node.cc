@@ -186,7 +186,9 @@ int Node::run() {
   membership_->set_progress(worker_progress_.front(), local_time());
   membership_->start(std::move(loaded_record_), local_time());
   after_membership_step();
+  is_running_ = true;
   loop.run();
+  is_running_ = false;
   // At once: what others pass on while the engine closes would wait for its end, and nobody could
   // say what became of it.
   links_.reset();

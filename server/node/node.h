@@ -267,6 +267,7 @@ class Node final : public NodeControl,
   void send_frame(NodeId to, std::string_view frame) override;
   void send_large(NodeId to, LargeFrame frame) override;
   void tell_still_at_it(NodeId waits, MessageId id) override;
+  void key_moves(uint64_t key_hash) override;
 
   void send(const Address& to, const MembershipMessage& message) override;
   void persist(const NodeRecord& record, PersistToken token) override;
@@ -283,6 +284,9 @@ class Node final : public NodeControl,
 
   void link_up(const Address& address) override;
   void link_down(const Address& address) override;
+  uint64_t large_pause_ms(size_t bytes) override {
+    return shared_.large_pace.pause_ms(bytes, Loop::mono_us());
+  }
   void frame_moves(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
   [[nodiscard]] bool frame_arrived(const LinkHello& from, const Frame& frame) override;
   [[nodiscard]] bool large_frame_arrived(const LinkHello& from, const Frame& frame,
@@ -321,6 +325,7 @@ class Node final : public NodeControl,
   std::optional<HeldWrites> held_writes_;  // where the disk took no writes as this run began
   bool has_written_ = true;  // false until the engine first took a write in such a run
   NodeShared shared_;
+  std::atomic<bool> is_running_{false};  // worker 0 takes errands
   std::vector<std::unique_ptr<Worker>> workers_;
 
   // All below live on worker 0's loop and go before it.

@@ -68,6 +68,18 @@ void Node::tell_still_at_it(NodeId waits, MessageId id) {
   }
 }
 
+// Any node may wait for the key: one that coordinates, or has passed a request on.
+void Node::key_moves(uint64_t key_hash) {
+  if (key_hash == 0 || !shared_.transfers.key_moved(key_hash, Loop::mono_us()) || !is_running_) {
+    return;
+  }
+  workers_.front()->post_errand([this, key_hash] {
+    for (const auto& [peer, address] : peer_addresses_) {
+      tell_still_at_it(peer, key_hash);
+    }
+  });
+}
+
 // A peer's frame holds messages for several workers: each gets its own in a frame of its own.
 void Node::route_data(NodeId from, const Frame& frame) {
   if (!router_) {

@@ -14,6 +14,7 @@
 #include "replication/membership/cluster.h"
 #include "replication/membership/ring_plan.h"
 #include "server/config/config.h"
+#include "server/node/large_pace.h"
 #include "server/node/transfers.h"
 #include "server/session/node_service.h"
 #include "server/session/shared_counters.h"
@@ -40,6 +41,7 @@ struct NodeShared {
   std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()
   std::atomic<bool> has_older_members{false};
   Transfers transfers;
+  LargePace large_pace;
 
   std::vector<MemberStatus> member_statuses() const {
     const std::lock_guard lock(mutex_);
@@ -110,6 +112,8 @@ class NodeControl {
   virtual void send_large(NodeId to, LargeFrame frame) = 0;
   /// A worker's shard is still at a large request of that peer.
   virtual void tell_still_at_it(NodeId waits, MessageId id) = 0;
+  /// A large record of the key is being read, computed, written or sent. Any thread.
+  virtual void key_moves(uint64_t key_hash) = 0;
 };
 
 }  // namespace kindred

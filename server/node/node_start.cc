@@ -7,6 +7,7 @@
 
 #include "plugins/api/errno_status.h"
 #include "protocol/membership/node_record_codec.h"
+#include "protocol/record/key.h"
 #include "server/node/backup_files.h"
 #include "server/node/boot.h"
 #include "server/node/library_bytes.h"
@@ -59,6 +60,7 @@ std::string Node::open_engines() {
     options.dir = engine_directory(config_->dir, config_->storage_engine, i);
     options.settings = config_->engine_settings;
     options.host_layout = kHostLayout;
+    options.on_progress = [this](std::string_view key) { key_moves(hash_in_stored_key(key)); };
     struct stat found {};
     situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
     error = open_engine(i, options);

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "protocol/peer/frame_reader.h"
+#include "server/node/large_pace.h"
 #include "server/node/part_queue.h"
 #include "server/node/peer_links.h"
 #include "server/tls/tls_connection.h"
@@ -115,16 +116,13 @@ class PeerLinks::Outgoing final : public TcpHandler {
         moved_us_ = Loop::mono_us();
       }
       clear_queue();
-      if (large_.empty()) {
+      if (large_.empty() || go_on_.active()) {
         return;
       }
       if (parts == kPartsATurn) {
         return go_on_.start(0);
       }
-      large_.visit_ids([this](MessageId id) { owner_.events_.frame_moves(id); });
-      std::string part;
-      large_.next_part(&part);
-      append(part);
+      append_part();
     }
   }
 
@@ -235,6 +233,23 @@ class PeerLinks::Outgoing final : public TcpHandler {
       owner_.events_.link_up(address_);
     }
     drained();
+  }
+
+  /// Frames go in their order, so very large ones give way only while no smaller one waits.
+  void append_part() {
+    bool may_pause = true;
+    for (const LargeFrame& frame : large_.frames()) {
+      owner_.events_.frame_moves(frame.id);
+      owner_.events_.key_moves(frame.key_hash);
+      may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin;
+    }
+    std::string part;
+    large_.next_part(&part);
+    append(part);
+    const uint64_t pause_ms = may_pause ? owner_.events_.large_pause_ms(part.size()) : 0;
+    if (pause_ms != 0) {
+      go_on_.start(pause_ms);
+    }
   }
 
   /// A frame, and its tag where there is a secret.

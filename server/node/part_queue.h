@@ -25,13 +25,7 @@ class PartQueue {
   void begin_anew();
   void clear();
 
-  /// Calls `visit(id)` for the message of each frame.
-  template <typename Visit>
-  void visit_ids(const Visit& visit) const {
-    for (const LargeFrame& frame : frames_) {
-      visit(frame.id);
-    }
-  }
+  const std::deque<LargeFrame>& frames() const { return frames_; }
 
  private:
   void pop_front();

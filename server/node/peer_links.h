@@ -28,6 +28,10 @@ class PeerLinkEvents {
   /// Parts of a large frame pass, either way, or of one that stands before it. `id`: that of the
   /// frame's message, see LargeFrame.
   virtual void frame_moves(MessageId /*id*/) {}
+  /// The same by LargeFrame::key_hash, of what is sent.
+  virtual void key_moves(uint64_t /*key_hash*/) {}
+  /// See LargePace::pause_ms().
+  virtual uint64_t large_pause_ms(size_t /*bytes*/) { return 0; }
   /// A verified frame of any kind but kHello; its payload holds during the call. False: malformed,
   /// the link is to be closed.
   [[nodiscard]] virtual bool frame_arrived(const LinkHello& from, const Frame& frame) = 0;

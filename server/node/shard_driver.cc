@@ -42,14 +42,6 @@ bool may_be_large(const Message& message) {
          !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
 }
 
-/// Within one turn, where the same bytes lie at the same place.
-bool is_same(const Replicate& a, const Replicate& b) {
-  return a.id == b.id && a.epoch == b.epoch && a.rounds == b.rounds && a.key.key == b.key.key &&
-         a.key.hint_for == b.key.hint_for && a.record.data() == b.record.data() &&
-         a.record.size() == b.record.size() && a.durability == b.durability &&
-         a.is_repair == b.is_repair;
-}
-
 }  // namespace
 
 ShardDriver::ShardDriver(const ShardConfig& config, NodeId self, StateStore& store,
@@ -98,38 +90,6 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
   return !messages_.failed();
 }
 
-bool ShardDriver::receive_large(NodeId from, const Frame& frame,
-                                const boost::intrusive_ptr<ByteBlock>& whole) {
-  large_records_.add(Value::shared(whole, frame.payload));
-  if (frame.header.message_count != 1) {
-    return receive_frame(from, frame);
-  }
-  messages_.start(frame);
-  const Message* message = messages_.next();
-  if (message == nullptr) {
-    return !messages_.failed();
-  }
-  if (const auto* passed = std::get_if<PassOn>(message); passed != nullptr) {
-    // The head of the value's record takes the place of all before the value, the key too.
-    Operation operation = *passed->operation;
-    const std::string key(operation.key.key);
-    operation.key.key = key;
-    operation.value = Value::with_room(whole, operation.value.bytes());
-    PassOn request = *passed;
-    request.operation = &operation;
-    receive(from, request);
-  } else if (const auto* told = std::get_if<PassOnReply>(message); told && told->outcome) {
-    Outcome outcome = *told->outcome;
-    large_records_.share_strings(&outcome.state);
-    PassOnReply reply = *told;
-    reply.outcome = &outcome;
-    receive(from, reply);
-  } else {
-    receive(from, *message);
-  }
-  return true;
-}
-
 void ShardDriver::receive_ahead(NodeId from, Now now) {
   if (ahead_.size() > 1) {
     store_.prefetch(ahead_keys_);
@@ -158,11 +118,12 @@ void ShardDriver::flush() {
       finish_frame(output);
     }
   }
+  large_key_hash_ = 0;
 }
 
 void ShardDriver::finish_frame(PeerOutput& output) {
   if (output.builder.size_bytes() > kPartBytes) {
-    return outlet_.deliver_large(output.node, output.builder.finish_shared(origin_));
+    return deliver_large(output.node, output.builder.finish_shared(origin_));
   }
   outlet_.deliver_frame(output.node, output.builder.finish(origin_));
   output.builder.clear();
@@ -185,22 +146,13 @@ FrameBuilder& ShardDriver::builder_for(NodeId to) {
 
 std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
   if (has_large_value(state)) [[unlikely]] {
+    large_key_hash_ = key.hash;
     return large_records_.encode(key, state);
   }
   if (last_frame_.owner != nullptr) {
     last_frame_ = LargeFrame();  // its record may lie where this one will
   }
   return encode_record_in(key, state, &record_);
-}
-
-Value ShardDriver::share(std::string_view bytes) {
-  return large_records_.share(bytes);
-}
-
-void ShardDriver::take_up(const Value& kept) {
-  if (kept.size() >= kLargeValueBytes) {
-    large_records_.add(kept);
-  }
 }
 
 bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
@@ -222,12 +174,6 @@ StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durab
                                      : store_large(key, record, durability, token);
 }
 
-[[gnu::noinline]] StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
-                                                       Durability durability, StoreToken token) {
-  return note_large_store(store_.store_owned(key, share(record), durability, token), token,
-                          record.size());
-}
-
 StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Durability durability,
                                      StoreToken token) {
   const size_t bytes = state_bytes_max(state);
@@ -235,15 +181,10 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
       !large_records_.find(key, state).empty()) {
     return store(key, encode(key, state), durability, token);
   }
-  return note_large_store(store_.store_unencoded(key, state, durability, token), token, bytes);
-}
-
-StoreStatus ShardDriver::note_large_store(StoreStatus status, StoreToken token, size_t bytes) {
-  if (status == StoreStatus::kPending) {
-    outlet_.note_moved(token);
-    large_work_.begin(self_, token, bytes, outlet_.now().mono_us);
+  if (!has_room_for(bytes)) {
+    return StoreStatus::kFailed;
   }
-  return status;
+  return note_large_store(store_.store_unencoded(key, state, durability, token), token, bytes);
 }
 
 StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change,
@@ -270,28 +211,6 @@ void ShardDriver::quarantine(const KeyRef& key) {
   store_.quarantine(key);
 }
 
-/// What this node now stores, or coordinates, for a peer.
-void ShardDriver::note_large(NodeId from, const Message& message) {
-  if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
-    if (write->record.size() > kPartBytes && write->id != 0) {
-      large_work_.begin(from, write->id, write->record.size(), outlet_.now().mono_us);
-    }
-  } else if (const auto* request = std::get_if<PassOn>(&message); request != nullptr) {
-    if (request->operation != nullptr && request->operation->value.size() > kPartBytes) {
-      large_work_.begin(from, request->id, request->operation->value.size(), outlet_.now().mono_us);
-    }
-  }
-}
-
-[[gnu::noinline]] void ShardDriver::end_large_work(NodeId to, const Message& answer) {
-  if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
-    large_work_.end(to, ack->id);
-  } else if (const auto* reply = std::get_if<PassOnReply>(&answer);
-             reply != nullptr && reply->status != PassOnStatus::kQueued) {
-    large_work_.end(to, reply->id);
-  }
-}
-
 [[gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
@@ -311,37 +230,6 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
       finish_frame(output);
     }
   }
-}
-
-/// False where it has no large load that could be sent as it lies.
-[[gnu::noinline]] bool ShardDriver::send_large(NodeId to, const Message& message) {
-  Value load = load_of(message);
-  if (load.size() <= kPartBytes) {
-    return false;
-  }
-  const auto* write = std::get_if<Replicate>(&message);
-  const bool fits = write != nullptr ? load.size() <= kRecordBytesMax
-                                     : message_bytes_max(message) <= kFramePayloadBytesMax;
-  if (!fits || !can_be_sent(message)) {
-    ++dropped_messages_;
-    return true;
-  }
-  const auto make_frame = [&] {
-    return large_frame_of(message, load.is_owned() ? load : share(load.bytes()), origin_);
-  };
-  if (write == nullptr) {
-    send_gathered(to);
-    outlet_.deliver_large(to, make_frame());
-    return true;
-  }
-  // All peers that a write goes to share one frame.
-  if (last_frame_.owner == nullptr || !is_same(*write, last_write_)) {
-    last_frame_ = make_frame();
-    last_write_ = *write;
-  }
-  outlet_.note_moved(write->id);
-  outlet_.deliver_large(to, last_frame_);
-  return true;
 }
 
 void ShardDriver::reply(ClientToken token, Outcome&& outcome) {

@@ -33,6 +33,12 @@ class ShardOutlet {
   virtual uint64_t moved_us(MessageId id) const = 0;
   /// Something large of this id is under way as of now.
   virtual void note_moved(MessageId id) = 0;
+  /// See NodeControl.
+  virtual void key_moves(uint64_t key_hash) = 0;
+  /// What large records may take of the engine's disk.
+  virtual uint64_t spare_disk_bytes() = 0;
+  /// Runs `job` on another thread, then `then` on this one, outside of any step.
+  virtual void run_aside(std::function<void()> job, std::function<void()> then) = 0;
   /// The shard learned that `holder` goes by a later cluster document.
   virtual void want_document(NodeId holder) = 0;
   /// A copy became whole, stopped being so, or went.
@@ -105,6 +111,12 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
   uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
+  [[nodiscard]] bool has_room_for(size_t bytes) override;
+  [[nodiscard]] bool runs_aside() const override { return true; }
+  void run_aside(Aside&& work) override;
+  void take_up_made(uint64_t key_hash, const Value& record) override {
+    large_records_.add(CheckedRecord{key_hash, record});
+  }
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void wake(MessageId wait) override;
@@ -142,6 +154,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void finish_frame(PeerOutput& output);
   void note_large(NodeId from, const Message& message);
   StoreStatus note_large_store(StoreStatus status, StoreToken token, size_t bytes);
+  void deliver_large(NodeId to, LargeFrame frame);
   void send_gathered(NodeId to);
   [[nodiscard]] bool send_large(NodeId to, const Message& message);
 
@@ -171,6 +184,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// The last large write sent in this turn.
   Replicate last_write_;
   LargeFrame last_frame_;
+  uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
   LargeWork large_work_;
   uint64_t dropped_messages_ = 0;
   std::map<StoreToken, SlotListing> listings_;

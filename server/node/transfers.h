@@ -1,52 +1,65 @@
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <mutex>
-#include <vector>
+#include <unordered_map>
 
 #include "replication/ports/messages.h"
 
 namespace kindred {
 
-/// When parts of a large message last moved, by the message's id: whoever waits for what it brings
-/// waits for as long as it moves. The few that are or were lately under way. Any thread.
+/// When something large last moved: the parts of a message, by the message's id; a record that is
+/// read, computed, written or sent, by its key's hash. Whoever waits for it waits for as long as it
+/// moves. Any thread.
 class Transfers {
  public:
+  /// How often other nodes are told of a key.
+  static constexpr uint64_t kTellUs = 50'000;
+
   void moved(MessageId id, uint64_t now_us) {
-    if (id == 0) {
-      return;
+    if (id != 0) {
+      const std::lock_guard lock(mutex_);
+      note(id, now_us);
     }
+  }
+  /// The same of a key at this node. True where it is time to tell the others.
+  [[nodiscard]] bool key_moved(uint64_t key_hash, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
-    for (Transfer& transfer : transfers_) {
-      if (transfer.id == id) {
-        transfer.moved_us = now_us;
-        return;
-      }
-    }
-    std::erase_if(transfers_, [now_us](const Transfer& transfer) {
-      return transfer.moved_us + kRememberedUs < now_us;
-    });
-    transfers_.push_back({id, now_us});
+    Transfer& transfer = note(key_hash, now_us);
+    const bool is_due = now_us >= transfer.told_us + kTellUs;
+    transfer.told_us = is_due ? now_us : transfer.told_us;
+    return is_due;
   }
 
   /// 0: not lately.
   uint64_t moved_us(MessageId id) const {
     const std::lock_guard lock(mutex_);
-    const auto found = std::find_if(transfers_.begin(), transfers_.end(),
-                                    [id](const Transfer& transfer) { return transfer.id == id; });
-    return found != transfers_.end() ? found->moved_us : 0;
+    const auto found = transfers_.find(id);
+    return found != transfers_.end() ? found->second.moved_us : 0;
   }
 
  private:
   struct Transfer {
-    MessageId id = 0;
     uint64_t moved_us = 0;
+    uint64_t told_us = 0;
   };
   static constexpr uint64_t kRememberedUs = 60'000'000;
 
+  Transfer& note(uint64_t id, uint64_t now_us) {
+    if (now_us > swept_us_ + kRememberedUs) {
+      swept_us_ = now_us;
+      std::erase_if(transfers_, [now_us](const auto& one) {
+        return one.second.moved_us + kRememberedUs < now_us;
+      });
+    }
+    Transfer& transfer = transfers_[id];
+    transfer.moved_us = now_us;
+    return transfer;
+  }
+
   mutable std::mutex mutex_;
-  std::vector<Transfer> transfers_;
+  std::unordered_map<uint64_t, Transfer> transfers_;
+  uint64_t swept_us_ = 0;
 };
 
 }  // namespace kindred

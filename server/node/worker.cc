@@ -80,7 +80,7 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
       hub_(settings_, shared.sessions, random_number()),
       service_(*this),
       clients_(
-          loop_, hub_, [this] { before_commands(); },
+          loop_, hub_, shared.large_pace, [this] { before_commands(); },
           [this](std::string_view reason) {
             shared_.client_count.fetch_sub(1, std::memory_order_relaxed);
             setup_.log_client_closed(reason);
@@ -115,6 +115,7 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
   hub_.share_access_log(setup.access_log);
   hub_.share_scripts(setup.scripts, setup.libraries, setup.log_script);
   hub_.set_users(setup.users);
+  shared_.large_pace.set_rate(config_->large_value_bytes_per_s);
   watch_idle_clients();
 }
 
@@ -189,6 +190,7 @@ SessionSettings Worker::session_settings() const {
 void Worker::set_config(std::shared_ptr<const Config> config) {
   config_ = std::move(config);
   settings_ = session_settings();
+  shared_.large_pace.set_rate(config_->large_value_bytes_per_s);
   watch_idle_clients();
   if (!syncs_all(*config_, engine_capabilities_)) {
     store_->expect_unsynced();
@@ -361,7 +363,7 @@ void Worker::set_alive(NodeId peer, bool alive) {
 
 void Worker::receive_frame(NodeId from, const Frame& frame) {
   if (driver_) {
-    refresh_now();
+    shared_.large_pace.note_small_request(refresh_now().mono_us);
     static_cast<void>(driver_->receive_frame(from, frame));
   }
 }

@@ -14,6 +14,7 @@
 #include "server/config/config.h"
 #include "server/figures/figures.h"
 #include "server/io/loop.h"
+#include "server/node/background_thread.h"
 #include "server/node/client_connections.h"
 #include "server/node/mailbox.h"
 #include "server/node/node_shared.h"
@@ -187,6 +188,9 @@ class Worker final : public ShardOutlet {
   void deliver_large(NodeId to, LargeFrame frame) override;
   uint64_t moved_us(MessageId id) const override { return shared_.transfers.moved_us(id); }
   void note_moved(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
+  void key_moves(uint64_t key_hash) override { control_.key_moves(key_hash); }
+  uint64_t spare_disk_bytes() override;
+  void run_aside(std::function<void()> job, std::function<void()> then) override;
   void want_document(NodeId holder) override;
   void copies_changed() override {
     note_filling_copies();
@@ -234,6 +238,7 @@ class Worker final : public ShardOutlet {
   std::optional<Timer> finish_check_;
   std::optional<Timer> drain_check_;
   TurnEnd turn_end_;
+  std::optional<BackgroundThread> aside_;  // from its first job on
   std::thread thread_;
 };
 

@@ -1,5 +1,7 @@
 // A worker's part in frames between nodes: what comes for it, what it sends, and who is to know
 // that large requests go on.
+#include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "protocol/peer/part_reader.h"
@@ -38,7 +40,9 @@ void Worker::handle(DepartingLargeFrame& departing) {
 void Worker::tell_large_work() {
   const uint64_t now_us = refresh_now().mono_us;
   driver_->large_work().tell(now_us, [this, now_us](NodeId waits, MessageId id) {
-    if (waits == view_->self) {
+    if (waits == LargeWork::kAnybody) {
+      control_.key_moves(id);
+    } else if (waits == view_->self) {
       shared_.transfers.moved(id, now_us);
     } else {
       workers_.front()->post_errand(
@@ -48,6 +52,31 @@ void Worker::tell_large_work() {
   if (driver_->large_work().empty()) {
     large_work_time_.stop();
   }
+}
+
+uint64_t Worker::spare_disk_bytes() {
+  constexpr uint64_t kKeptBytesMax = uint64_t{256} << 20;
+  constexpr uint64_t kKeptPart = 20;
+  if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
+    return UINT64_MAX;  // it has no disk, or another server's
+  }
+  std::error_code unknown;
+  const std::filesystem::space_info disk = std::filesystem::space(config_->dir, unknown);
+  const uint64_t kept = std::min<uint64_t>(disk.capacity / kKeptPart, kKeptBytesMax);
+  return unknown ? UINT64_MAX : std::max<uint64_t>(disk.available, kept) - kept;
+}
+
+void Worker::run_aside(std::function<void()> job, std::function<void()> then) {
+  if (!aside_) {
+    aside_.emplace();
+  }
+  aside_->post([this, job = std::move(job), then = std::move(then)] {
+    job();
+    post_errand([this, then] {
+      refresh_now();
+      then();
+    });
+  });
 }
 
 void Worker::deliver_frame(NodeId to, std::string_view frame) {

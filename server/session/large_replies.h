@@ -40,6 +40,10 @@ class LargeReplies {
     return sent < first.at ? buffer.substr(sent, first.at - sent)
                            : first.value.bytes().substr(first_sent_);
   }
+  /// The size of the value that next() is a part of; 0: it is the buffer's.
+  size_t next_value_bytes(size_t sent) const {
+    return empty() || sent < values_.front().at ? 0 : values_.front().value.size();
+  }
   /// `size` bytes of next() were sent. False where they were the buffer's.
   [[nodiscard]] bool consume(size_t sent, size_t size) {
     if (empty() || sent < values_.front().at) [[likely]] {

@@ -1,5 +1,6 @@
 #include "server/session/outcome_text.h"
 
+#include "replication/ports/large_ports.h"
 #include "replication/types/element_commands.h"
 
 namespace kindred {
@@ -90,6 +91,13 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "ERR increment would produce NaN or Infinity";
     case OutcomeCode::kTooLong:
       return "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+    case OutcomeCode::kRecordTooLarge:
+      return "ERR a write may come to " + std::to_string(kRecordBytesMax) +
+             " bytes at most, with all siblings of its keys (a fixed limit; see max-siblings and "
+             "proto-max-bulk-len), nothing was applied";
+    case OutcomeCode::kNoRoomForRecord:
+      return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
+             "disk under 'dir' free, whichever is less; nothing was applied";
     case OutcomeCode::kBadOffset:
       return "ERR offset is out of range";
     case OutcomeCode::kTooManyElements:

@@ -84,6 +84,9 @@ class Session {
                                : large_replies_.next(writer_.view(), sent_bytes_);
   }
   void consumed(size_t size);
+  /// The size of the large value that output() is a part of, or that is being read; 0: none.
+  size_t leaving_value_bytes() const { return large_replies_.next_value_bytes(sent_bytes_); }
+  size_t arriving_value_bytes() const { return parser_.arriving_bytes(); }
   /// So much of what was consumed has not arrived, as far as the driver can tell.
   void note_undelivered(size_t bytes);
   /// False while earlier commands wait for answers: stop reading. Where they wait for the client to

@@ -18,6 +18,8 @@ constexpr size_t kProbeBytes = 64 << 10;
 constexpr size_t kRetainedBytes = 1 << 20;  // of a batch's memory, for the next one
 constexpr std::chrono::milliseconds kBackoffFirst{100};
 constexpr std::chrono::milliseconds kBackoffMax{5000};
+constexpr std::chrono::milliseconds kLongRead{5};
+constexpr size_t kReadersMax = 8;
 constexpr std::chrono::seconds kSoundFor{30};  // then trouble is taken for new trouble
 
 /// Whether the engine, not the batch, is to blame.
@@ -63,10 +65,16 @@ void StorageThreads::set_partitions(const KeyPartitions& partitions) {
   partitions_ = partitions;
 }
 
+// A large record takes a reader for seconds. Small loads don't wait for that: they get another one.
 void StorageThreads::submit(std::vector<StorageRead>* loads) {
+  bool are_all_held_up = false;
   {
     const std::lock_guard lock(read_mutex_);
     std::move(loads->begin(), loads->end(), std::back_inserter(reads_));
+    are_all_held_up = busy_readers_ == readers_.size() && Clock::now() > read_begun_ + kLongRead;
+  }
+  if (are_all_held_up && readers_.size() < kReadersMax) {
+    readers_.emplace_back([this] { read_loop(); });
   }
   loads->clear();
   read_ready_.notify_all();
@@ -340,13 +348,18 @@ void StorageThreads::read_loop() {
       }
       asked = std::move(reads_.front());
       reads_.pop_front();
+      read_begun_ = Clock::now();
+      ++busy_readers_;
     }
     results.clear();
-    if (std::optional<StorageResult> result = read(asked); result) {
+    std::optional<StorageResult> result = read(asked);
+    if (result) {
       results.push_back(std::move(*result));
       publish(&results);
-    } else {
-      const std::lock_guard lock(read_mutex_);
+    }
+    const std::lock_guard lock(read_mutex_);
+    --busy_readers_;
+    if (!result) {
       reads_.push_back(std::move(asked));
     }
   }

@@ -123,6 +123,8 @@ class StorageThreads {
   std::deque<StorageRead> reads_;
   KeyPartitions partitions_;
   bool stopping_reads_ = false;
+  size_t busy_readers_ = 0;
+  std::chrono::steady_clock::time_point read_begun_;  // the last one
 
   std::mutex result_mutex_;
   std::vector<StorageResult> results_;
