@@ -86,11 +86,8 @@ void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, 
     return;
   }
   Loading::Key& key = place->second.keys[place->second.awaited];
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(key.key.ref());
-  }
-  if (status != LoadStatus::kLoaded) {
-    return end(token, status, now);
+  if (core_.settle_load(key.key.ref(), status) != LoadStatus::kLoaded) {
+    return end(token, LoadStatus::kFailed, now);
   }
   if (core_.large_keys.find(key.key.ref()) == nullptr) {
     State current = state;

@@ -38,7 +38,7 @@ inline KeyRefs placed_keys(const ShardCore& core, const LookedWrite& write) {
 class KeyLoads {
  public:
   using Keys = std::span<const KeyRef>;
-  /// `status`: kLoaded, or why one of the keys could not be loaded (kCorrupt, kFailed). `held`: key
+  /// `status`: kLoaded, or kFailed where one of the keys could not be loaded. `held`: key
   /// by key; that of a single key may borrow bytes that are good until the next load or store.
   using Then = std::function<void(LoadStatus status, Keys keys, std::span<HeldKey> held, Now now)>;
   using Held = boost::container::small_vector<HeldKey, 1>;
@@ -49,11 +49,7 @@ class KeyLoads {
   [[nodiscard]] LoadStatus try_load(Keys keys, Held* held);
   /// All of it as a state.
   [[nodiscard]] LoadStatus try_load_one(const KeyRef& key, State* state) {
-    const LoadStatus status = core_.load(key, state);
-    if (status == LoadStatus::kCorrupt) {
-      core_.quarantine(key);
-    }
-    return status;
+    return core_.load(key, state);
   }
   /// Calls `then` in a later step.
   void wait(Keys keys, Then then);

@@ -20,6 +20,18 @@ constexpr unsigned kGenerationShift = 48;
   return LoadStatus::kLoaded;
 }
 
+[[gnu::always_inline]] inline LoadStatus try_load_copy(ShardCore& core, const KeyRef& key,
+                                                       State* state) {
+  if (const Collection* held = core.large_keys.find(key); held != nullptr) [[unlikely]] {
+    return load_whole(*held, state);
+  }
+  const LoadStatus status = core.ports.try_load(key, state);
+  if (status == LoadStatus::kLoaded) {
+    core.filter(key, *state);
+  }
+  return status;
+}
+
 }  // namespace
 
 void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
@@ -239,14 +251,11 @@ uint8_t ShardCore::fallbacks_up(uint16_t partition) {
 }
 
 LoadStatus ShardCore::load(const KeyRef& key, State* state) {
-  if (const Collection* held = large_keys.find(key); held != nullptr) [[unlikely]] {
-    return load_whole(*held, state);
-  }
-  const LoadStatus status = ports.try_load(key, state);
-  if (status == LoadStatus::kLoaded) {
-    filter(key, *state);
-  }
-  return status;
+  return settle_load(key, try_load_copy(*this, key, state));
+}
+
+bool ShardCore::peek(const KeyRef& key, State* state) {
+  return try_load_copy(*this, key, state) == LoadStatus::kLoaded;
 }
 
 Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {

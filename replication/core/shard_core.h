@@ -264,8 +264,24 @@ class ShardCore {
   [[nodiscard]] Value encode_to_keep(const KeyRef& key, const State& state) {
     return large.share(ports.encode(key, state));
   }
-  /// ShardPorts::try_load with what a flush made dead taken away.
+  /// ShardPorts::try_load with what a flush made dead taken away. Loaded, pending or failed: a
+  /// damaged record is put aside, and its load has failed.
   [[nodiscard]] LoadStatus load(const KeyRef& key, State* state);
+  /// The same for one hint, as it is stored.
+  [[nodiscard]] LoadStatus load_hint(const KeyRef& hint, State* state) {
+    return settle_load(hint, ports.try_load(hint, state));
+  }
+  /// What the engine's word on a load of `key` comes to, be it at once or in a later step. A
+  /// damaged record is put aside, and its load has failed.
+  [[nodiscard]] LoadStatus settle_load(const KeyRef& key, LoadStatus status) {
+    if (status == LoadStatus::kCorrupt) [[unlikely]] {
+      quarantine(key);
+      return LoadStatus::kFailed;
+    }
+    return status;
+  }
+  /// Whether load() would have the state at once. Changes nothing, whatever it finds.
+  [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
   Collection* keep_if_large(const KeyRef& key, const State& state);
   /// Stores `after` as `hint`, in place of what `before` counts. `record`: its encoding; empty

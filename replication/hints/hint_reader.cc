@@ -29,12 +29,8 @@ LoadStatus HintReader::try_read(const KeyRef& key, HintsOfKey* hints) {
     hint.hint_for = target;
     State state;
     const LoadStatus status = ports_.try_load(hint, &state);
-    if (status == LoadStatus::kCorrupt) {
-      drop_damaged(hint);
-    } else if (status != LoadStatus::kLoaded) {
+    if (!take_loaded(hints, hint, status, state)) {
       return status;
-    } else {
-      take(hints, hint, state);
     }
   }
   return LoadStatus::kLoaded;
@@ -67,11 +63,7 @@ std::optional<HintReader::Done> HintReader::on_loaded(uint64_t id, LoadStatus st
   const auto read = reads_.find(load.mapped().read);
   KeyRef hint = load.mapped().hint;
   hint.key = load.mapped().key;
-  if (status == LoadStatus::kCorrupt) {
-    drop_damaged(hint);
-  } else if (status == LoadStatus::kLoaded) {
-    take(&read->second.done.hints, hint, state);
-  } else {
+  if (!take_loaded(&read->second.done.hints, hint, status, state)) {
     read->second.done.status = status;
   }
   if (--read->second.loads_left > 0) {
@@ -107,9 +99,17 @@ void HintReader::take(HintsOfKey* hints, const KeyRef& hint, const State& state)
   hints->state.own();
 }
 
-void HintReader::drop_damaged(const KeyRef& hint) {
-  ports_.quarantine(hint);
-  book_.damaged(hint);
+bool HintReader::take_loaded(HintsOfKey* hints, const KeyRef& hint, LoadStatus status,
+                             const State& state) {
+  if (status == LoadStatus::kCorrupt) {
+    ports_.quarantine(hint);
+    book_.damaged(hint);
+    return true;
+  }
+  if (status == LoadStatus::kLoaded) {
+    take(hints, hint, state);
+  }
+  return status == LoadStatus::kLoaded;
 }
 
 }  // namespace kindred

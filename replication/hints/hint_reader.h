@@ -59,7 +59,10 @@ class HintReader {
     KeyRef hint;  // views `key`
   };
   void take(HintsOfKey* hints, const KeyRef& hint, const State& state);
-  void drop_damaged(const KeyRef& hint);
+  /// False where the load is pending or has failed. A damaged hint fails no read: it is dropped,
+  /// and the others are all that there is.
+  [[nodiscard]] bool take_loaded(HintsOfKey* hints, const KeyRef& hint, LoadStatus status,
+                                 const State& state);
 
   ShardPorts& ports_;
   HintBook& book_;

@@ -31,7 +31,7 @@ struct RepairReport {
 enum class LoadStatus : uint8_t {
   kLoaded,   // `state` is the key's current state (never_written() where there is none)
   kPending,  // it would block: the shard calls load() and is stepped again by Shard::loaded()
-  kCorrupt,  // the stored record is damaged
+  kCorrupt,  // the stored record is damaged; ShardCore::settle_load() makes kFailed of it
   kFailed,   // the engine refused
 };
 

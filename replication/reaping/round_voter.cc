@@ -230,19 +230,13 @@ void RoundVoter::take_items(Task& call, Now now) {
       continue;  // split off since: this round is not its partition's
     }
     State state;
-    switch (core_.load(key, &state)) {
-      case LoadStatus::kLoaded:
-        take_item(call, index, state, now);
-        break;
-      case LoadStatus::kPending:
-        core_.ports.load(key, wait_for_key(call, index));
-        break;
-      case LoadStatus::kCorrupt:
-        core_.quarantine(key);
-        [[fallthrough]];
-      case LoadStatus::kFailed:
-        call.has_failed = true;
-        break;
+    const LoadStatus status = core_.load(key, &state);
+    if (status == LoadStatus::kLoaded) {
+      take_item(call, index, state, now);
+    } else if (status == LoadStatus::kPending) {
+      core_.ports.load(key, wait_for_key(call, index));
+    } else {
+      call.has_failed = true;
     }
   }
   item_done(call, now);
@@ -347,15 +341,13 @@ void RoundVoter::on_loaded(uint64_t id, LoadStatus status, const State& state, N
   if (call == nullptr) {
     return;
   }
-  if (status == LoadStatus::kLoaded) {
+  const KeyRef ref = call->items[index].key.ref();
+  if (core_.settle_load(ref, status) == LoadStatus::kLoaded) {
     State held = state;
-    core_.filter(call->items[index].key.ref(), held);
+    core_.filter(ref, held);
     take_item(*call, index, held, now);
   } else {
     call->has_failed = true;
-    if (status == LoadStatus::kCorrupt) {
-      core_.quarantine(call->items[index].key.ref());
-    }
   }
   item_done(*call, now);
 }

@@ -26,18 +26,15 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   }
   key->clean = reply.rounds.clean;
   State held;
-  switch (core_.load(key->key.ref(), &held)) {
-    case LoadStatus::kLoaded:
-      return merge_in(*key, *exchange, held, reply.record, now);
-    case LoadStatus::kPending:
-      key->record.assign(reply.record);
-      return core_.ports.load(key->key.ref(), key->id);
-    case LoadStatus::kCorrupt:
-      core_.quarantine(key->key.ref());
-      return fail(*exchange);
-    case LoadStatus::kFailed:
-      return fail(*exchange);
+  const LoadStatus status = core_.load(key->key.ref(), &held);
+  if (status == LoadStatus::kLoaded) {
+    return merge_in(*key, *exchange, held, reply.record, now);
   }
+  if (status == LoadStatus::kPending) {
+    key->record.assign(reply.record);
+    return core_.ports.load(key->key.ref(), key->id);
+  }
+  fail(*exchange);
 }
 
 void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -46,10 +43,7 @@ void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, No
   if (exchange == nullptr) {
     return;
   }
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(key->key.ref());
-  }
-  if (status != LoadStatus::kLoaded || !may_go_on(*exchange)) {
+  if (core_.settle_load(key->key.ref(), status) != LoadStatus::kLoaded || !may_go_on(*exchange)) {
     return fail(*exchange);
   }
   State held = state;

@@ -301,9 +301,6 @@ void Fill::merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry
   }
   if (status != LoadStatus::kPending) {
     fill.failed = true;
-    if (status == LoadStatus::kCorrupt) {
-      core_.quarantine(entry.key);
-    }
     return;
   }
   const uint64_t id = next_id();
@@ -384,15 +381,12 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   }
   KeyRef key = load.ref;
   key.key = load.key;
-  if (status == LoadStatus::kLoaded) {
+  if (core_.settle_load(key, status) == LoadStatus::kLoaded) {
     State held = state;
     core_.filter(key, held);
     merge_into(load.origin.partition, *fill, key, held, load.record, now);
   } else {
     fill->failed = true;
-    if (status == LoadStatus::kCorrupt) {
-      core_.quarantine(key);
-    }
   }
   if (--fill->stores_waiting == 0) {
     page_done(load.origin.partition, *fill, now);

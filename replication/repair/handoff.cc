@@ -295,8 +295,8 @@ ReplicateAck Handoff::store_here(const Replicate& message, Now now) {
   ack.status = AckStatus::kFailed;
   State held;
   State hinted;
-  if (core_.load(message.key, &held) == LoadStatus::kLoaded &&
-      core_.ports.decode(message.key, message.record, &hinted) && includes(held, hinted)) {
+  if (core_.peek(message.key, &held) && core_.ports.decode(message.key, message.record, &hinted) &&
+      includes(held, hinted)) {
     ack.status = AckStatus::kStored;
   } else if (message.rounds.clean < core_.admitted(message.key)) {
     ack.status = AckStatus::kUnclean;
@@ -340,15 +340,12 @@ void Handoff::received(Item& item, Now now) {
   item.is_verifying = true;
   item.waiting.clear();
   State state;
-  const LoadStatus status = core_.ports.try_load(item.hint.ref(), &state);
+  const LoadStatus status = core_.load_hint(item.hint.ref(), &state);
   if (status == LoadStatus::kPending) {
     return core_.ports.load(item.hint.ref(), item.id);
   }
   if (status == LoadStatus::kLoaded) {
     return verified(item, state, now);
-  }
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(item.hint.ref());
   }
   item_over(item, /*has_failed=*/true, now);
 }
@@ -358,11 +355,8 @@ void Handoff::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   if (item == nullptr || !item->is_verifying) {
     return;
   }
-  if (status == LoadStatus::kLoaded) {
+  if (core_.settle_load(item->hint.ref(), status) == LoadStatus::kLoaded) {
     return verified(*item, state, now);
-  }
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(item->hint.ref());
   }
   item_over(*item, /*has_failed=*/true, now);
 }

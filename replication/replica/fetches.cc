@@ -24,19 +24,15 @@ namespace kindred {
     return tell_digest(from, message, large->digest());
   }
   State state;
-  switch (core_.load(message.key, &state)) {
-    case LoadStatus::kLoaded:
-      return answer_fetch(from, message, state);
-    case LoadStatus::kPending:
-      if (const Task* task = begin_fetch(from, message)) {
-        core_.ports.load(message.key, task->id);
-      }
-      return;
-    case LoadStatus::kCorrupt:
-      core_.quarantine(message.key);
-      [[fallthrough]];
-    case LoadStatus::kFailed:
-      return fail_fetch(from, message.id, FetchStatus::kFailed);
+  const LoadStatus status = core_.load(message.key, &state);
+  if (status == LoadStatus::kLoaded) {
+    return answer_fetch(from, message, state);
+  }
+  if (status != LoadStatus::kPending) {
+    return fail_fetch(from, message.id, FetchStatus::kFailed);
+  }
+  if (const Task* task = begin_fetch(from, message)) {
+    core_.ports.load(message.key, task->id);
   }
 }
 

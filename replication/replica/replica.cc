@@ -102,15 +102,12 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   }
   State held;
   const LoadStatus status =
-      is_hint ? core_.ports.try_load(message.key, &held) : core_.load(message.key, &held);
+      is_hint ? core_.load_hint(message.key, &held) : core_.load(message.key, &held);
   if (status == LoadStatus::kLoaded) {
     return is_hint ? apply_hint(from, message, held, now) : apply(from, message, held, now);
   }
   if (status == LoadStatus::kPending) {
     return apply_when_loaded(from, message);
-  }
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(message.key);
   }
   ack.status = AckStatus::kFailed;
   acknowledge(from, ack);
@@ -391,9 +388,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   if (task == nullptr) {
     return;
   }
-  if (status == LoadStatus::kCorrupt) {
-    core_.quarantine(task->key.ref());
-  }
+  status = core_.settle_load(task->key.ref(), status);
   const bool is_hint = task->key.ref().hint_for != 0;
   State held = state;
   if (!is_hint) {
