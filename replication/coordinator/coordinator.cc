@@ -125,7 +125,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
-    op.read.passed_on_ms = operation.expire_at_ms;
+    op.read.passed_on_ms = operation.passed_on_ms();
     if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }
@@ -134,7 +134,7 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   switch (operation.kind) {
     case OpKind::kSpread:
       op.quorum.write.needed = static_cast<uint8_t>(
-          std::clamp<int64_t>(operation.integer, 0, core_.cluster().ring.copies()) + 1);
+          std::clamp<int64_t>(operation.copies_wanted(), 0, core_.cluster().ring.copies()) + 1);
       return writes_.begin(op, operation, now);
     case OpKind::kRemove:
       if (operation.context.empty()) {

@@ -25,8 +25,7 @@ bool may_share(const CoordinatedOp& request) {
 constexpr uint64_t kReservedUs = SilentPeers::kPatienceUs / 2;
 
 bool wants_reservation(const CoordinatedOp& request) {
-  return request.operation.modification == Modification::kTransaction &&
-         request.operation.integer == TransactionProgram::kWillTryAgain;
+  return request.operation.will_try_again();
 }
 
 }  // namespace
@@ -73,7 +72,7 @@ void ModifyBatches::add(CoordinatedOp& request, Now now) {
     for (const uint64_t key_hash : request.modified) {
       goes_first |= reserved_until_us_.erase(key_hash) != 0;
     }
-    request.operation.integer = goes_first ? 0 : request.operation.integer;  // then others are next
+    request.operation.set_will_try_again(!goes_first);  // then others are next
   }
   for (const uint64_t key_hash : request.modified) {
     auto& waiting = queues_[key_hash].waiting;

@@ -231,7 +231,7 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   op.stage = CoordinatedOp::Stage::kElsewhere;
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
-    op.operation.expire_at_ms = now.cluster_ms;
+    op.operation.set_passed_on_ms(now.cluster_ms);
   }
   op.tried.push_back(to);
   be_patient(op, now);

@@ -73,16 +73,17 @@ constexpr bool is_write(OpKind kind) {
          kind == OpKind::kModify;
 }
 
+/// Those of strings are packed and unpacked by types/string_change.h.
 enum class Modification : uint8_t {
   kNone = 0,
   kSet,               // SET with NX, XX, GET, KEEPTTL; SETNX, GETSET
   kDelete,            // DEL, UNLINK
   kGetDelete,         // GETDEL
   kAppend,            // APPEND
-  kSetRange,          // SETRANGE; integer: offset
-  kIncrement,         // INCR, DECR, INCRBY, DECRBY; integer: by how much
-  kIncrementByFloat,  // INCRBYFLOAT; value: the increment as text
-  kExpire,            // EXPIRE family, GETEX with a time; expire_at_ms, keeps every sibling
+  kSetRange,          // SETRANGE
+  kIncrement,         // INCR, DECR, INCRBY, DECRBY
+  kIncrementByFloat,  // INCRBYFLOAT
+  kExpire,            // EXPIRE family, GETEX with a time; keeps every sibling
   kPersist,           // PERSIST, GETEX PERSIST
   kBitfield,          // SETBIT, BITFIELD; value: what encode_bitfield() made, as is the outcome's
   kTransaction,       // EXEC after WATCH; value: what encode_program() made
@@ -140,19 +141,33 @@ struct QuorumSpec {
   }
 };
 
-/// One request on one key. Its views (key, borrowed values) must hold until submit() returns.
+/// One request on one key: the envelope in which a typed request of replication/types travels. Its
+/// views (key, borrowed values) must hold until submit() returns.
 struct Operation {
   OpKind kind = OpKind::kRead;
   Modification modification = Modification::kNone;
   uint16_t flags = 0;
   KeyRef key;
   Value value;
-  uint64_t expire_at_ms = 0;  // cluster clock, absolute; 0: none. kRead: when it was passed on
-  int64_t integer = 0;        // increment, offset, or number of copies to wait for (kSpread)
+  uint64_t expire_at_ms = 0;  // cluster clock, absolute; 0: none
+  int64_t integer = 0;        // for the accessors below, types/string_change.h and codecs alone
   QuorumSpec quorum;
   ClientContext context;  // kPut, kRemove; kSpread: single dots, the writes to be counted
 
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
+
+  /// Of a kSpread: how many other copies it waits for.
+  int64_t copies_wanted() const { return integer; }
+  void set_copies_wanted(int64_t copies) { integer = copies; }
+
+  /// Of a read, which has no expiry: when it was passed on, by the cluster clock; 0: it was not.
+  uint64_t passed_on_ms() const { return expire_at_ms; }
+  void set_passed_on_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
+
+  /// Of a transaction: it has lost against other writes before, and comes again at once if it does
+  /// so now. One that has a turn() does not.
+  bool will_try_again() const { return modification == Modification::kTransaction && integer == 1; }
+  void set_will_try_again(bool will) { integer = will ? 1 : 0; }
 
   /// Await::since of the client that has waited for the elements which this takes; 0: none has.
   /// It is kept in `integer`, negated, where nodes of older versions pass over it.

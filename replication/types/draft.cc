@@ -124,7 +124,7 @@ Operation Draft::transaction(bool has_lost) const {
   request.modification = Modification::kTransaction;
   request.key = first_key();
   request.value = Value::copied(program());
-  request.integer = has_lost ? TransactionProgram::kWillTryAgain : 0;
+  request.set_will_try_again(has_lost);
   return request;
 }
 

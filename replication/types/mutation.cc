@@ -8,6 +8,7 @@
 #include "replication/types/bitfield.h"
 #include "replication/types/floats.h"
 #include "replication/types/integers.h"
+#include "replication/types/string_change.h"
 #include "replication/types/transaction.h"
 
 namespace kindred {
@@ -29,6 +30,10 @@ Mutation write_value(Value value, uint64_t expire_at_ms) {
   return result;
 }
 
+bool is_no_string(const Sibling* old) {
+  return old != nullptr && old->type != kTypeString;
+}
+
 void tell_old(Mutation& mutation, const Sibling* old) {
   mutation.outcome.has_value = old != nullptr;
   if (old != nullptr) {
@@ -37,30 +42,28 @@ void tell_old(Mutation& mutation, const Sibling* old) {
   }
 }
 
-Mutation mutate_set(const Operation& operation, const Sibling* old, uint64_t now_ms) {
-  if (operation.has_flag(op_flag::kReturnOld) && old != nullptr && old->type != kTypeString) {
+Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint64_t now_ms) {
+  if (set.terms.tells_old && is_no_string(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
-  const bool refused = (operation.has_flag(op_flag::kIfAbsent) && old != nullptr) ||
-                       (operation.has_flag(op_flag::kIfPresent) && old == nullptr);
+  const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
   Mutation result;
   if (!refused) {
-    const bool keep = operation.has_flag(op_flag::kKeepExpiry) && old != nullptr;
-    result = write_value(operation.value, keep ? old->expire_at_ms : operation.expire_at_ms);
-    if (operation.expire_at_ms != 0 && operation.expire_at_ms <= now_ms && !keep) {
+    const bool keep = set.terms.keeps_expiry && old != nullptr;
+    result = write_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
+    if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
       result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
     }
   }
-  if (operation.has_flag(op_flag::kReturnOld)) {
+  if (set.terms.tells_old) {
     tell_old(result, old);
   }
   return result;
 }
 
-Mutation mutate_delete(const Operation& operation, const Sibling* old) {
+Mutation mutate_delete(string_change::Delete removal, const Sibling* old) {
   Mutation result;
-  const bool wants_old = operation.modification == Modification::kGetDelete;
-  if (wants_old && old != nullptr && old->type != kTypeString) {
+  if (removal.tells_old && is_no_string(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   if (old != nullptr) {
@@ -68,31 +71,31 @@ Mutation mutate_delete(const Operation& operation, const Sibling* old) {
     result.outcome.applied = true;
     result.outcome.integer = 1;
   }
-  if (wants_old) {
+  if (removal.tells_old) {
     tell_old(result, old);
   }
   return result;
 }
 
-Mutation mutate_append(const Operation& operation, const Sibling* old,
+Mutation mutate_append(string_change::Append append, const Sibling* old,
                        const MutationLimits& limits) {
   const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-  if (before.size() + operation.value.size() > limits.value_bytes_max) {
+  if (before.size() + append.tail.size() > limits.value_bytes_max) {
     return refuse(OutcomeCode::kTooLong);
   }
   std::string joined;
-  joined.reserve(before.size() + operation.value.size());
-  joined.append(before).append(operation.value.bytes());
+  joined.reserve(before.size() + append.tail.size());
+  joined.append(before).append(append.tail);
   Mutation result = write_value(Value::copied(joined), old != nullptr ? old->expire_at_ms : 0);
   result.outcome.integer = static_cast<int64_t>(joined.size());
   return result;
 }
 
-Mutation mutate_set_range(const Operation& operation, const Sibling* old,
+Mutation mutate_set_range(string_change::SetRange range, const Sibling* old,
                           const MutationLimits& limits) {
   const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-  const std::string_view patch = operation.value.bytes();
-  if (operation.integer < 0) {
+  const std::string_view patch = range.patch;
+  if (range.offset < 0) {
     return refuse(OutcomeCode::kBadOffset);
   }
   if (patch.empty()) {
@@ -100,7 +103,7 @@ Mutation mutate_set_range(const Operation& operation, const Sibling* old,
     result.outcome.integer = static_cast<int64_t>(before.size());
     return result;
   }
-  const auto offset = static_cast<uint64_t>(operation.integer);
+  const auto offset = static_cast<uint64_t>(range.offset);
   if (offset > limits.value_bytes_max || offset + patch.size() > limits.value_bytes_max) {
     return refuse(OutcomeCode::kTooLong);
   }
@@ -114,10 +117,10 @@ Mutation mutate_set_range(const Operation& operation, const Sibling* old,
 
 /// SETBIT, BITFIELD: the string grows to hold all that may be written, also where an overflow then
 /// refuses it (Redis: BITFIELD).
-Mutation mutate_bitfield(const Operation& operation, const Sibling* old,
+Mutation mutate_bitfield(string_change::EditBits edit, bool wants_effects, const Sibling* old,
                          const MutationLimits& limits) {
   std::vector<BitfieldOp> ops;
-  if (!decode_bitfield(operation.value.bytes(), &ops)) {
+  if (!decode_bitfield(edit.program, &ops)) {
     return refuse(OutcomeCode::kStorageFailed);
   }
   std::string bytes(old != nullptr ? old->value.bytes() : std::string_view());
@@ -128,7 +131,7 @@ Mutation mutate_bitfield(const Operation& operation, const Sibling* old,
   bytes.resize(size, '\0');
   const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
   Mutation result = write_value(Value::copied(bytes), old != nullptr ? old->expire_at_ms : 0);
-  if (operation.has_flag(op_flag::kWantEffects) && old != nullptr && old->value.bytes() == bytes) {
+  if (wants_effects && old != nullptr && old->value.bytes() == bytes) {
     result.outcome.effects = effect::kUnchanged;
   }
   result.outcome.value = Value::copied(encode_results(results));
@@ -136,13 +139,13 @@ Mutation mutate_bitfield(const Operation& operation, const Sibling* old,
   return result;
 }
 
-Mutation mutate_increment(const Operation& operation, const Sibling* old) {
+Mutation mutate_increment(string_change::Increment increment, const Sibling* old) {
   int64_t number = 0;
   if (old != nullptr && !parse_integer(old->value.bytes(), &number)) {
     return refuse(OutcomeCode::kNotAnInteger);
   }
   int64_t sum = 0;
-  if (__builtin_add_overflow(number, operation.integer, &sum)) {
+  if (__builtin_add_overflow(number, increment.by, &sum)) {
     return refuse(OutcomeCode::kOverflow);
   }
   Mutation result =
@@ -151,11 +154,11 @@ Mutation mutate_increment(const Operation& operation, const Sibling* old) {
   return result;
 }
 
-Mutation mutate_increment_float(const Operation& operation, const Sibling* old) {
+Mutation mutate_increment_float(string_change::IncrementByFloat increment, const Sibling* old) {
   long double number = 0;
   long double by = 0;
   if ((old != nullptr && !parse_long_double(old->value.bytes(), &number)) ||
-      !parse_long_double(operation.value.bytes(), &by)) {
+      !parse_long_double(increment.by, &by)) {
     return refuse(OutcomeCode::kNotAFloat);
   }
   const long double sum = number + by;
@@ -169,47 +172,89 @@ Mutation mutate_increment_float(const Operation& operation, const Sibling* old) 
   return result;
 }
 
-/// The conditions of EXPIRE NX, XX, GT, LT; no expiry counts as infinite (Redis: EXPIRE).
-bool expiry_allowed(const Operation& operation, uint64_t current) {
-  const uint64_t wanted = operation.expire_at_ms;
-  if (operation.has_flag(op_flag::kExpireIfNone) && current != 0) {
+bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
+  if (expire.terms.if_none && current != 0) {
     return false;
   }
-  if (operation.has_flag(op_flag::kExpireIfAny) && current == 0) {
+  if (expire.terms.if_any && current == 0) {
     return false;
   }
-  if (operation.has_flag(op_flag::kExpireIfLater) && (current == 0 || wanted <= current)) {
+  if (expire.terms.if_later && (current == 0 || expire.at_ms <= current)) {
     return false;
   }
-  return !operation.has_flag(op_flag::kExpireIfEarlier) || current == 0 || wanted < current;
+  return !expire.terms.if_earlier || current == 0 || expire.at_ms < current;
 }
 
-Mutation mutate_expiry(const Operation& operation, const Sibling* old, uint64_t now_ms) {
+/// EXPIRE and PERSIST, once their terms have said what the `change` is.
+Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool tells_old,
+                       const Sibling* old) {
+  if (tells_old && is_no_string(old)) {
+    return refuse(OutcomeCode::kWrongType);
+  }
   Mutation result;
-  if (operation.has_flag(op_flag::kReturnOld)) {
-    if (old != nullptr && old->type != kTypeString) {
-      return refuse(OutcomeCode::kWrongType);
-    }
+  if (tells_old) {
     tell_old(result, old);
   }
-  if (old == nullptr) {
-    return result;
+  if (change != Mutation::Effect::kNothing) {
+    result.effect = change;
+    result.expire_at_ms = at_ms;
+    result.outcome.applied = true;
+    result.outcome.integer = 1;
   }
-  const bool persist = operation.modification == Modification::kPersist;
-  if (persist ? old->expire_at_ms == 0 : !expiry_allowed(operation, old->expire_at_ms)) {
-    return result;
-  }
-  const bool past = !persist && operation.expire_at_ms <= now_ms;
-  result.effect = past ? Mutation::Effect::kDelete : Mutation::Effect::kKeepSiblings;
-  result.expire_at_ms = persist ? 0 : operation.expire_at_ms;
-  result.outcome.applied = true;
-  result.outcome.integer = 1;
   return result;
 }
 
-}  // namespace
+/// The arguments of mutate(), for each change of a string.
+struct Mutating {
+  using Effect = Mutation::Effect;
 
-namespace {
+  const Operation& operation;
+  const State& state;
+  const Sibling* old;
+  uint64_t now_ms;
+  const MutationLimits& limits;
+
+  Mutation operator()(string_change::ConditionalSet set) const {
+    return mutate_set(std::move(set), old, now_ms);
+  }
+  Mutation operator()(string_change::Delete removal) const { return mutate_delete(removal, old); }
+  Mutation operator()(string_change::Expire expire) const {
+    const bool is_allowed = old != nullptr && expiry_allowed(expire, old->expire_at_ms);
+    const Effect change = expire.at_ms <= now_ms ? Effect::kDelete : Effect::kKeepSiblings;
+    return mutate_expiry(is_allowed ? change : Effect::kNothing, expire.at_ms, expire.tells_old,
+                         old);
+  }
+  Mutation operator()(string_change::Persist persist) const {
+    const bool expires = old != nullptr && old->expire_at_ms != 0;
+    return mutate_expiry(expires ? Effect::kKeepSiblings : Effect::kNothing, 0, persist.tells_old,
+                         old);
+  }
+  Mutation operator()(string_change::Append append) const {
+    return is_no_string(old) ? refuse(OutcomeCode::kWrongType) : mutate_append(append, old, limits);
+  }
+  Mutation operator()(string_change::SetRange range) const {
+    return is_no_string(old) ? refuse(OutcomeCode::kWrongType)
+                             : mutate_set_range(range, old, limits);
+  }
+  Mutation operator()(string_change::EditBits edit) const {
+    return is_no_string(old)
+               ? refuse(OutcomeCode::kWrongType)
+               : mutate_bitfield(edit, operation.has_flag(op_flag::kWantEffects), old, limits);
+  }
+  Mutation operator()(string_change::Increment increment) const {
+    return is_no_string(old) ? refuse(OutcomeCode::kWrongType) : mutate_increment(increment, old);
+  }
+  Mutation operator()(string_change::IncrementByFloat increment) const {
+    return is_no_string(old) ? refuse(OutcomeCode::kWrongType)
+                             : mutate_increment_float(increment, old);
+  }
+  Mutation operator()(std::monostate) const {
+    if (operation.modification == Modification::kTransaction) {
+      return mutate_transaction(operation, state, old, now_ms, limits);
+    }
+    return refuse(is_no_string(old) ? OutcomeCode::kWrongType : OutcomeCode::kStorageFailed);
+  }
+};
 
 [[gnu::noinline]] const Sibling* last_alive(const State& state, uint64_t now_ms) {
   const Lifetimes lifetimes(state);
@@ -233,37 +278,7 @@ const Sibling* winner(const State& state, uint64_t now_ms) {
 
 Mutation mutate(const Operation& operation, const State& state, const Sibling* old, uint64_t now_ms,
                 const MutationLimits& limits) {
-  switch (operation.modification) {
-    case Modification::kSet:
-      return mutate_set(operation, old, now_ms);
-    case Modification::kDelete:
-    case Modification::kGetDelete:
-      return mutate_delete(operation, old);
-    case Modification::kExpire:
-    case Modification::kPersist:
-      return mutate_expiry(operation, old, now_ms);
-    case Modification::kTransaction:
-      return mutate_transaction(operation, state, old, now_ms, limits);
-    default:
-      break;
-  }
-  if (old != nullptr && old->type != kTypeString) {
-    return refuse(OutcomeCode::kWrongType);
-  }
-  switch (operation.modification) {
-    case Modification::kAppend:
-      return mutate_append(operation, old, limits);
-    case Modification::kSetRange:
-      return mutate_set_range(operation, old, limits);
-    case Modification::kBitfield:
-      return mutate_bitfield(operation, old, limits);
-    case Modification::kIncrement:
-      return mutate_increment(operation, old);
-    case Modification::kIncrementByFloat:
-      return mutate_increment_float(operation, old);
-    default:
-      return refuse(OutcomeCode::kStorageFailed);
-  }
+  return visit_change(operation, Mutating{operation, state, old, now_ms, limits});
 }
 
 bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,

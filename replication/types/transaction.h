@@ -24,9 +24,6 @@ struct TransactionProgram {
   static constexpr size_t kKeysMax = 256;
   /// By commands that change a part of a value, as nothing else runs meanwhile.
   static constexpr size_t kCopiedBytesMax = size_t{64} << 20;
-  /// As the operation's integer: it has lost against other writes before, and comes again at once
-  /// if it does so now.
-  static constexpr int64_t kWillTryAgain = 1;
 
   struct Key {
     KeyRef ref;  // its partition is the operation's

@@ -270,7 +270,8 @@ class CombineBits final : public Stages {
         return false;
       }
     }
-    return call.record(write_of(call, Modification::kSet), TransactionProgram::Link::kPut);
+    return call.record(write_of(call, string_change::ConditionalSet{}),
+                       TransactionProgram::Link::kPut);
   }
 
   void tell_stages(Call& call) override {
@@ -281,16 +282,19 @@ class CombineBits final : public Stages {
     }
     const Outcome& put = call.session().transaction().take_answer();
     const bool is_empty = put.integer == 0;
-    call.hub().publish_action(
-        call.spec(), write_of(call, is_empty ? Modification::kDelete : Modification::kSet), put);
+    call.hub().publish_action(call.spec(),
+                              is_empty ? write_of(call, string_change::Delete{})
+                                       : write_of(call, string_change::ConditionalSet{}),
+                              put);
     if (!has_failed && !call.failed(put)) {
       call.reply().integer(put.integer);
     }
   }
 
-  Operation write_of(Call& call, Modification modification) const {
+  template <typename Change>
+  Operation write_of(Call& call, Change change) const {
     Operation write = operation(call, OpKind::kModify, 2);
-    write.modification = modification;
+    pack_change(std::move(change), &write);
     return write;
   }
 
@@ -302,8 +306,10 @@ class CombineBits final : public Stages {
       }
     }
     result_ = combine_bits(op_, values);
-    Operation write = operation(call, result_.empty() ? OpKind::kModify : OpKind::kSet, 2);
-    write.modification = result_.empty() ? Modification::kDelete : Modification::kNone;
+    Operation write = operation(call, OpKind::kSet, 2);
+    if (result_.empty()) {
+      pack_change(string_change::Delete{}, &write);
+    }
     write.value = Value::borrowed(result_);
     ask_one(call, write, [this](Call& answered, std::vector<Outcome>& written) {
       if (!any_failed(answered, written, false)) {
@@ -331,9 +337,7 @@ void run_setbit(Call& call) {
   op.offset_bits = *offset;
   op.value = *bit;
   const std::string program = encode_bitfield({&op, 1});
-  Operation operation = call.modification(Modification::kBitfield);
-  operation.value = Value::borrowed(program);
-  call.submit(operation, tell_first_result);
+  call.submit(call.modification(string_change::EditBits{.program = program}), tell_first_result);
 }
 
 void run_getbit(Call& call) {
@@ -350,9 +354,7 @@ void run_bitfield(Call& call) {
   }
   if (bytes_written(*ops) > 0) {
     const std::string program = encode_bitfield(*ops);
-    Operation operation = call.modification(Modification::kBitfield);
-    operation.value = Value::borrowed(program);
-    call.submit(operation, tell_results);
+    call.submit(call.modification(string_change::EditBits{.program = program}), tell_results);
     return;
   }
   const std::string program = encode_bitfield(*ops);

@@ -70,8 +70,7 @@ class DeleteMany final : public Gather {
 
  private:
   void prepare(size_t, Operation* operation) override {
-    operation->kind = OpKind::kModify;
-    operation->modification = Modification::kDelete;
+    pack_change(string_change::Delete{}, operation);
   }
   void take(Call&, size_t, Outcome& outcome) override { deleted_ += outcome.integer; }
   void finish(Call& call) override { call.reply().integer(deleted_); }
@@ -97,46 +96,31 @@ class CountMany final : public Gather {
   int64_t found_ = 0;
 };
 
-struct ExpireCondition {
-  std::string_view word;
-  uint16_t flag;
-};
-constexpr ExpireCondition kExpireConditions[] = {
-    {"nx", op_flag::kExpireIfNone},
-    {"xx", op_flag::kExpireIfAny},
-    {"gt", op_flag::kExpireIfLater},
-    {"lt", op_flag::kExpireIfEarlier},
-};
-
-uint16_t expire_condition(std::string_view text) {
-  for (const ExpireCondition& condition : kExpireConditions) {
-    if (is_word(text, condition.word)) {
-      return condition.flag;
-    }
-  }
-  return 0;
+/// Which of `terms` a word names; null: none.
+bool* expire_condition(std::string_view text, string_change::ExpireTerms* terms) {
+  return is_word(text, "nx")   ? &terms->if_none
+         : is_word(text, "xx") ? &terms->if_any
+         : is_word(text, "gt") ? &terms->if_later
+         : is_word(text, "lt") ? &terms->if_earlier
+                               : nullptr;
 }
 
 /// The conditions of EXPIRE; false where the error is written.
-bool expire_conditions(Call& call, uint16_t* flags) {
-  *flags = 0;
+bool expire_conditions(Call& call, string_change::ExpireTerms* terms) {
   for (size_t i = 3; i < call.arg_count(); ++i) {
-    const uint16_t flag = expire_condition(call.arg(i));
-    if (flag == 0) {
+    bool* const term = expire_condition(call.arg(i), terms);
+    if (term == nullptr) {
       call.error("ERR Unsupported option " +
                  std::string(call.arg(i).substr(0, call.arg(i).find('\0'))));
       return false;
     }
-    *flags |= flag;
+    *term = true;
   }
-  const bool none = (*flags & op_flag::kExpireIfNone) != 0;
-  if (none && *flags != op_flag::kExpireIfNone) {
+  if (terms->if_none && (terms->if_any || terms->if_later || terms->if_earlier)) {
     call.error("ERR NX and XX, GT or LT options at the same time are not compatible");
     return false;
   }
-  const bool later = (*flags & op_flag::kExpireIfLater) != 0;
-  const bool earlier = (*flags & op_flag::kExpireIfEarlier) != 0;
-  if (later && earlier) {
+  if (terms->if_later && terms->if_earlier) {
     call.error("ERR GT and LT options at the same time are not compatible");
     return false;
   }
@@ -178,7 +162,7 @@ class Wait final : public Task {
     operation.kind = OpKind::kSpread;
     operation.key = call.hub().layout().client_key(call.session().last_written_database(),
                                                    call.session().last_written_key());
-    operation.integer = copies_;
+    operation.set_copies_wanted(copies_);
     if (const Dot& dot = call.session().last_written_dot(); !dot.is_zero()) {
       operation.context.covered.add_dot(dot);
     }
@@ -213,13 +197,13 @@ void run_ttl(Call& call) {
 }
 
 void run_persist(Call& call) {
-  call.submit(call.modification(Modification::kPersist), tell_applied);
+  call.submit(call.modification(string_change::Persist{}), tell_applied);
 }
 
 void run_expire(Call& call) {
   const CommandId id = call.spec().id;
-  uint16_t flags = 0;
-  if (!expire_conditions(call, &flags)) {
+  string_change::Expire expire;
+  if (!expire_conditions(call, &expire.terms)) {
     return;
   }
   const auto given = integer_argument(call, 2);
@@ -233,16 +217,14 @@ void run_expire(Call& call) {
     call.error(invalid_expire_error(call.spec()));
     return;
   }
-  Operation operation = call.modification(Modification::kExpire);
-  operation.flags = flags;
   // Zero would mean never; any time in the past deletes.
-  operation.expire_at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
-  call.submit(operation, tell_applied);
+  expire.at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
+  call.submit(call.modification(expire), tell_applied);
 }
 
 void run_del(Call& call) {
   if (call.arg_count() == 2) {
-    call.submit(call.modification(Modification::kDelete), tell_count);
+    call.submit(call.modification(string_change::Delete{}), tell_count);
     return;
   }
   if (!call.must_wait(OpKind::kModify, 1, 1)) {

@@ -78,16 +78,15 @@ class CopyTo : public Stages {
 
   Operation put_step(Call& call) const {
     Operation step;
-    step.kind = OpKind::kModify;
-    step.modification = Modification::kSet;
-    step.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    pack_change(string_change::ConditionalSet{.terms = {.if_absent = target_.only_if_absent}},
+                &step);
     step.key = target_key(call);
     return step;
   }
 
   Operation delete_step(Call& call) const {
     Operation step = operation(call, OpKind::kModify, 1);
-    step.modification = Modification::kDelete;
+    pack_change(string_change::Delete{}, &step);
     return step;
   }
 
@@ -274,9 +273,9 @@ class SetManyIfAbsent final : public Stages {
 
   Operation write_of(Call& call, size_t index) const {
     Operation write = operation(call, OpKind::kModify, index);
-    write.modification = Modification::kSet;
-    write.flags = op_flag::kIfAbsent;
-    write.value = Value::borrowed(arg(index + 1));
+    pack_change(string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
+                                              .terms = {.if_absent = true}},
+                &write);
     return write;
   }
 

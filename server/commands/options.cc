@@ -114,17 +114,18 @@ class StringWords {
   size_t take(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     if (command_ == StringCommand::kSet) {
-      if (is_word(word, "nx") && !has(op_flag::kIfPresent)) {
-        return flag(op_flag::kIfAbsent);
+      string_change::SetTerms& terms = options_.terms;
+      if (is_word(word, "nx") && !terms.if_present) {
+        return note(&terms.if_absent);
       }
-      if (is_word(word, "xx") && !has(op_flag::kIfAbsent)) {
-        return flag(op_flag::kIfPresent);
+      if (is_word(word, "xx") && !terms.if_absent) {
+        return note(&terms.if_present);
       }
       if (is_word(word, "get")) {
-        return flag(op_flag::kReturnOld);
+        return note(&terms.tells_old);
       }
       if (is_word(word, "keepttl") && expiry_index_ == 0) {
-        return flag(op_flag::kKeepExpiry);
+        return note(&terms.keeps_expiry);
       }
     } else if (is_word(word, "persist") && expiry_index_ == 0) {
       options_.persist = true;
@@ -145,9 +146,8 @@ class StringWords {
   }
 
  private:
-  bool has(uint16_t bit) const { return (options_.flags & bit) != 0; }
-  size_t flag(uint16_t bit) {
-    options_.flags |= bit;
+  static size_t note(bool* term) {
+    *term = true;
     return 1;
   }
 
@@ -156,7 +156,7 @@ class StringWords {
     const bool same_again = kind && expiry_index_ != 0 &&
                             kind->in_seconds == expiry_kind_.in_seconds &&
                             kind->is_absolute == expiry_kind_.is_absolute;
-    if (!kind || index + 1 >= call.arg_count() || options_.persist || has(op_flag::kKeepExpiry) ||
+    if (!kind || index + 1 >= call.arg_count() || options_.persist || options_.terms.keeps_expiry ||
         (expiry_index_ != 0 && !same_again)) {
       return 0;
     }

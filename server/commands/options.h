@@ -37,7 +37,7 @@ struct TimeArgument {
 
 /// What SET and GETEX take after their fixed arguments.
 struct StringOptions {
-  uint16_t flags = 0;  // op_flag
+  string_change::SetTerms terms;
   bool persist = false;
   uint64_t expire_at_ms = 0;
 };

@@ -114,7 +114,7 @@ class CombineSets final : public Stages {
     request.arguments.assign(result_.begin(), result_.end());
     Operation write = request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_);
     if (result_.empty()) {
-      write.modification = Modification::kDelete;
+      pack_change(string_change::Delete{}, &write);
       write.value = Value{};
     }
     const auto count = static_cast<int64_t>(result_.size());

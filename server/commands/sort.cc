@@ -233,7 +233,7 @@ class Sort final : public Stages {
     Operation write = request_operation(operation(call, OpKind::kModify, options_.store_at).key,
                                         request, &bytes_.front());
     if (request.arguments.empty()) {
-      write.modification = Modification::kDelete;
+      pack_change(string_change::Delete{}, &write);
       write.value = Value{};
     }
     const auto count = static_cast<int64_t>(request.arguments.size());

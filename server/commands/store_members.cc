@@ -13,7 +13,7 @@ void StoreMembers::store(Call& call, size_t key_index,
   Operation write =
       request_operation(operation(call, OpKind::kModify, key_index).key, request, &bytes_);
   if (members.empty()) {
-    write.modification = Modification::kDelete;
+    pack_change(string_change::Delete{}, &write);
     write.value = Value{};
   }
   const auto count = static_cast<int64_t>(members.size() / 2);

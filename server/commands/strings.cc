@@ -130,12 +130,12 @@ class SetMany final : public Gather {
   std::unordered_map<std::string_view, size_t> last_;
 };
 
-void submit_modification(Call& call, Modification modification, std::string_view value,
-                         int64_t integer, OutcomeRenderer render) {
-  Operation operation = call.modification(modification);
-  operation.value = Value::borrowed(value);
-  operation.integer = integer;
-  call.submit(operation, render);
+/// Apart, so that the plain SET does not pay for it.
+[[gnu::noinline]] void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetTerms terms,
+                                  OutcomeRenderer render) {
+  call.submit(call.modification(
+                  string_change::ConditionalSet{Value::borrowed(call.arg(2)), expire_at_ms, terms}),
+              render);
 }
 
 void run_get(Call& call) {
@@ -147,24 +147,22 @@ void run_strlen(Call& call) {
 }
 
 void run_set(Call& call) {
-  StringOptions options;
+  uint64_t expire_at_ms = 0;
   if (call.arg_count() > 3) {
-    const auto given = string_options(call, 3, StringCommand::kSet);
-    if (!given) {
+    const auto options = string_options(call, 3, StringCommand::kSet);
+    if (!options) {
       return;
     }
-    options = *given;
+    if (options->terms != string_change::SetTerms{}) {
+      return submit_set(call, options->expire_at_ms, options->terms,
+                        options->terms.tells_old ? tell_value : tell_ok_or_null);
+    }
+    expire_at_ms = options->expire_at_ms;
   }
-  Operation operation = call.operation(options.flags == 0 ? OpKind::kSet : OpKind::kModify);
+  Operation operation = call.operation(OpKind::kSet);
   operation.value = Value::borrowed(call.arg(2));
-  operation.expire_at_ms = options.expire_at_ms;
-  if (options.flags == 0) {
-    call.submit(operation, tell_ok);
-    return;
-  }
-  operation.modification = Modification::kSet;
-  operation.flags = options.flags;
-  call.submit(operation, operation.has_flag(op_flag::kReturnOld) ? tell_value : tell_ok_or_null);
+  operation.expire_at_ms = expire_at_ms;
+  call.submit(operation, tell_ok);
 }
 
 void run_setex(Call& call) {
@@ -180,21 +178,15 @@ void run_setex(Call& call) {
 }
 
 void run_setnx(Call& call) {
-  Operation operation = call.modification(Modification::kSet);
-  operation.value = Value::borrowed(call.arg(2));
-  operation.flags = op_flag::kIfAbsent;
-  call.submit(operation, tell_applied);
+  submit_set(call, 0, {.if_absent = true}, tell_applied);
 }
 
 void run_getset(Call& call) {
-  Operation operation = call.modification(Modification::kSet);
-  operation.value = Value::borrowed(call.arg(2));
-  operation.flags = op_flag::kReturnOld;
-  call.submit(operation, tell_value);
+  submit_set(call, 0, {.tells_old = true}, tell_value);
 }
 
 void run_getdel(Call& call) {
-  call.submit(call.modification(Modification::kGetDelete), tell_value);
+  call.submit(call.modification(string_change::Delete{.tells_old = true}), tell_value);
 }
 
 void run_getex(Call& call) {
@@ -206,15 +198,14 @@ void run_getex(Call& call) {
     run_get(call);
     return;
   }
-  Operation operation =
-      call.modification(options->persist ? Modification::kPersist : Modification::kExpire);
-  operation.expire_at_ms = options->expire_at_ms;
-  operation.flags = op_flag::kReturnOld;
-  call.submit(operation, tell_value);
+  call.submit(options->persist ? call.modification(string_change::Persist{.tells_old = true})
+                               : call.modification(string_change::Expire{
+                                     .at_ms = options->expire_at_ms, .tells_old = true}),
+              tell_value);
 }
 
 void run_append(Call& call) {
-  submit_modification(call, Modification::kAppend, call.arg(2), 0, tell_integer);
+  call.submit(call.modification(string_change::Append{.tail = call.arg(2)}), tell_integer);
 }
 
 void run_setrange(Call& call) {
@@ -226,7 +217,8 @@ void run_setrange(Call& call) {
     call.error(error_text::kOffsetOutOfRange);
     return;
   }
-  submit_modification(call, Modification::kSetRange, call.arg(3), *offset, tell_integer);
+  call.submit(call.modification(string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
+              tell_integer);
 }
 
 void run_getrange(Call& call) {
@@ -258,11 +250,11 @@ void run_increment(Call& call) {
     }
     by = -by;
   }
-  submit_modification(call, Modification::kIncrement, {}, by, tell_integer);
+  call.submit(call.modification(string_change::Increment{.by = by}), tell_integer);
 }
 
 void run_incrbyfloat(Call& call) {
-  submit_modification(call, Modification::kIncrementByFloat, call.arg(2), 0, tell_value);
+  call.submit(call.modification(string_change::IncrementByFloat{.by = call.arg(2)}), tell_value);
 }
 
 void run_mget(Call& call) {

@@ -69,12 +69,6 @@ void Call::note_lookup(const Outcome& outcome) {
   return operation;
 }
 
-Operation Call::modification(Modification modification, size_t key_index) {
-  Operation operation = this->operation(OpKind::kModify, key_index);
-  operation.modification = modification;
-  return operation;
-}
-
 bool Call::record(const Operation& operation, TransactionProgram::Link link) {
   const bool alone = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                      operation.kind == OpKind::kModify;

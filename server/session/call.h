@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/types/string_change.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
 #include "server/session/task.h"
@@ -64,7 +65,14 @@ class Call {
 
   /// An operation on the key at that argument.
   Operation operation(OpKind kind, size_t key_index = 1);
-  Operation modification(Modification modification, size_t key_index = 1);
+  /// One that asks for a StringChange, or one of its alternatives, of the key at the first
+  /// argument.
+  template <typename Change>
+  Operation modification(Change change) {
+    Operation packed = operation(OpKind::kModify);
+    pack_change(std::move(change), &packed);
+    return packed;
+  }
 
   /// Asks the node, unless a request in flight is in the way.
   void submit(const Operation& operation, OutcomeRenderer render);

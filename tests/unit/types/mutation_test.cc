@@ -2,8 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <optional>
 #include <string>
+#include <tuple>
 
+#include "replication/types/string_change.h"
 #include "tests/unit/types/keys.h"
 
 namespace kindred {
@@ -251,6 +254,84 @@ TEST(OtherTypes, AreNotReadAsStrings) {
                             Modification::kIncrement, Modification::kIncrementByFloat}) {
     EXPECT_EQ(run(modification(what, "1", 1), of_unknown_type()).outcome.code,
               OutcomeCode::kWrongType);
+  }
+}
+
+auto fields_of(const Operation& operation) {
+  return std::tuple(operation.kind, operation.modification, operation.flags,
+                    operation.value.bytes(), operation.expire_at_ms, operation.integer);
+}
+
+/// Packs what it is given anew, and tells which alternative that was.
+struct Repacking {
+  Operation* into;
+
+  std::optional<size_t> operator()(std::monostate) const { return std::nullopt; }
+  std::optional<size_t> operator()(const StringChange& change) const {
+    pack_change(change, into);
+    return change.index();
+  }
+};
+
+// Nodes of other versions read these fields: where each part lies must not change.
+TEST(StringChange, LiesInTheFieldsThatTravelAndComesOutAsItWentIn) {
+  using namespace string_change;
+  using What = Modification;
+  const auto check = [](const StringChange& change, What what, unsigned flags,
+                        std::string_view value, uint64_t expire_at_ms, int64_t integer) {
+    Operation packed;
+    pack_change(change, &packed);
+    EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<uint16_t>(flags),
+                                            value, expire_at_ms, integer));
+    Operation again;
+    EXPECT_EQ(visit_change(packed, Repacking{&again}), change.index());
+    EXPECT_EQ(fields_of(again), fields_of(packed));
+  };
+  const Value value = Value::borrowed("v");
+  check(ConditionalSet{value, 7, {.if_absent = true}}, What::kSet, op_flag::kIfAbsent, "v", 7, 0);
+  check(ConditionalSet{value, 0, {.if_present = true}}, What::kSet, op_flag::kIfPresent, "v", 0, 0);
+  check(ConditionalSet{value, 0, {.tells_old = true}}, What::kSet, op_flag::kReturnOld, "v", 0, 0);
+  check(ConditionalSet{value, 0, {.keeps_expiry = true}}, What::kSet, op_flag::kKeepExpiry, "v", 0,
+        0);
+  check(Delete{}, What::kDelete, 0, "", 0, 0);
+  check(Delete{.tells_old = true}, What::kGetDelete, 0, "", 0, 0);
+  check(Append{"tail"}, What::kAppend, 0, "tail", 0, 0);
+  check(SetRange{3, "patch"}, What::kSetRange, 0, "patch", 0, 3);
+  check(Increment{-5}, What::kIncrement, 0, "", 0, -5);
+  check(IncrementByFloat{"1.5"}, What::kIncrementByFloat, 0, "1.5", 0, 0);
+  check(Expire{9, {.if_none = true}}, What::kExpire, op_flag::kExpireIfNone, "", 9, 0);
+  check(Expire{9, {.if_any = true}}, What::kExpire, op_flag::kExpireIfAny, "", 9, 0);
+  check(Expire{9, {.if_later = true}}, What::kExpire, op_flag::kExpireIfLater, "", 9, 0);
+  check(Expire{9, {.if_earlier = true}}, What::kExpire, op_flag::kExpireIfEarlier, "", 9, 0);
+  check(Expire{.at_ms = 9, .tells_old = true}, What::kExpire, op_flag::kReturnOld, "", 9, 0);
+  check(Persist{}, What::kPersist, 0, "", 0, 0);
+  check(Persist{.tells_old = true}, What::kPersist, op_flag::kReturnOld, "", 0, 0);
+  check(EditBits{"ops"}, What::kBitfield, 0, "ops", 0, 0);
+}
+
+TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
+  Operation operation;
+  operation.flags = op_flag::kWantEffects;
+  pack_change(string_change::Persist{.tells_old = true}, &operation);
+  EXPECT_EQ(operation.flags, op_flag::kWantEffects | op_flag::kReturnOld);
+}
+
+TEST(StringChange, OtherRequestsAreNone) {
+  for (const Modification what : {Modification::kNone, Modification::kTransaction,
+                                  Modification::kElements, Modification::kCarry}) {
+    Operation operation;
+    operation.modification = what;
+    Operation again;
+    EXPECT_FALSE(visit_change(operation, Repacking{&again}).has_value());
+  }
+}
+
+TEST(StringChange, AnIncrementIsNeitherATurnNorAWishToTryAgain) {
+  for (const int64_t by : {-1, 1}) {
+    Operation operation;
+    pack_change(string_change::Increment{by}, &operation);
+    EXPECT_EQ(operation.turn(), 0U);
+    EXPECT_FALSE(operation.will_try_again());
   }
 }
 

@@ -1,0 +1,215 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+#include "replication/ports/operation.h"
+
+namespace kindred {
+
+/// The read-modify-writes of a string, and of any key's life. Commands build them, mutate() visits
+/// them; only this file knows how they lie in an Operation. Views are of somebody else's bytes.
+namespace string_change {
+
+struct SetTerms {
+  bool if_absent = false;     // NX
+  bool if_present = false;    // XX
+  bool tells_old = false;     // GET
+  bool keeps_expiry = false;  // KEEPTTL
+
+  friend bool operator==(const SetTerms&, const SetTerms&) = default;
+};
+
+/// SET with terms, SETNX, GETSET.
+struct ConditionalSet {
+  Value value = {};
+  uint64_t expire_at_ms = 0;  // cluster clock; 0: never
+  SetTerms terms = {};
+};
+
+/// DEL, UNLINK, GETDEL.
+struct Delete {
+  bool tells_old = false;
+};
+
+struct Append {
+  std::string_view tail;
+};
+
+struct SetRange {
+  int64_t offset = 0;
+  std::string_view patch;
+};
+
+/// INCR, DECR, INCRBY, DECRBY.
+struct Increment {
+  int64_t by = 0;
+};
+
+struct IncrementByFloat {
+  std::string_view by;  // as the client wrote it
+};
+
+/// No expiry counts as infinite (Redis: EXPIRE).
+struct ExpireTerms {
+  bool if_none = false;     // NX
+  bool if_any = false;      // XX
+  bool if_later = false;    // GT
+  bool if_earlier = false;  // LT
+
+  friend bool operator==(const ExpireTerms&, const ExpireTerms&) = default;
+};
+
+/// The EXPIRE family, GETEX with a time.
+struct Expire {
+  uint64_t at_ms = 0;  // cluster clock; a time in the past deletes
+  ExpireTerms terms = {};
+  bool tells_old = false;
+};
+
+/// PERSIST, GETEX PERSIST.
+struct Persist {
+  bool tells_old = false;
+};
+
+/// SETBIT, BITFIELD.
+struct EditBits {
+  std::string_view program;  // what encode_bitfield() made
+};
+
+}  // namespace string_change
+
+using StringChange =
+    std::variant<string_change::ConditionalSet, string_change::Delete, string_change::Append,
+                 string_change::SetRange, string_change::Increment, string_change::IncrementByFloat,
+                 string_change::Expire, string_change::Persist, string_change::EditBits>;
+
+namespace string_change {
+
+/// Writes a change into the fields that it travels in. See pack_change().
+class Packing {
+ public:
+  explicit Packing(Operation* operation) : operation_(*operation) {}
+
+  void operator()(ConditionalSet set) const {
+    name(Modification::kSet);
+    operation_.value = std::move(set.value);
+    operation_.expire_at_ms = set.expire_at_ms;
+    flag(op_flag::kIfAbsent, set.terms.if_absent);
+    flag(op_flag::kIfPresent, set.terms.if_present);
+    flag(op_flag::kReturnOld, set.terms.tells_old);
+    flag(op_flag::kKeepExpiry, set.terms.keeps_expiry);
+  }
+  void operator()(Delete removal) const {
+    name(removal.tells_old ? Modification::kGetDelete : Modification::kDelete);
+  }
+  void operator()(Append append) const {
+    name(Modification::kAppend);
+    operation_.value = Value::borrowed(append.tail);
+  }
+  void operator()(SetRange range) const {
+    name(Modification::kSetRange);
+    operation_.value = Value::borrowed(range.patch);
+    operation_.integer = range.offset;
+  }
+  void operator()(Increment increment) const {
+    name(Modification::kIncrement);
+    operation_.integer = increment.by;
+  }
+  void operator()(IncrementByFloat increment) const {
+    name(Modification::kIncrementByFloat);
+    operation_.value = Value::borrowed(increment.by);
+  }
+  void operator()(Expire expire) const {
+    name(Modification::kExpire);
+    operation_.expire_at_ms = expire.at_ms;
+    flag(op_flag::kExpireIfNone, expire.terms.if_none);
+    flag(op_flag::kExpireIfAny, expire.terms.if_any);
+    flag(op_flag::kExpireIfLater, expire.terms.if_later);
+    flag(op_flag::kExpireIfEarlier, expire.terms.if_earlier);
+    flag(op_flag::kReturnOld, expire.tells_old);
+  }
+  void operator()(Persist persist) const {
+    name(Modification::kPersist);
+    flag(op_flag::kReturnOld, persist.tells_old);
+  }
+  void operator()(EditBits edit) const {
+    name(Modification::kBitfield);
+    operation_.value = Value::borrowed(edit.program);
+  }
+
+ private:
+  void name(Modification modification) const {
+    operation_.kind = OpKind::kModify;
+    operation_.modification = modification;
+  }
+  void flag(uint16_t bit, bool is_set) const {
+    if (is_set) {
+      operation_.flags |= bit;
+    }
+  }
+
+  Operation& operation_;
+};
+
+}  // namespace string_change
+
+/// Makes `operation`, which asks for no change of a string yet, ask for `change`: a StringChange or
+/// one of its alternatives. Key, quorum and the flags that any request may have stay.
+template <typename Change>
+void pack_change(Change change, Operation* operation) {
+  if constexpr (std::is_same_v<Change, StringChange>) {
+    std::visit(string_change::Packing(operation), std::move(change));
+  } else {
+    const string_change::Packing packing(operation);
+    packing(std::move(change));
+  }
+}
+
+/// Calls `visitor` with the alternative of StringChange that `operation` asks for, or with
+/// std::monostate where it asks for something else. No variant is built in between, which INCR
+/// would pay for. Views are of the operation's value.
+template <typename Visitor>
+auto visit_change(const Operation& operation, const Visitor& visitor) {
+  using namespace string_change;
+  const auto has = [&operation](uint16_t bit) { return operation.has_flag(bit); };
+  switch (operation.modification) {
+    case Modification::kSet:
+      return visitor(ConditionalSet{.value = operation.value,
+                                    .expire_at_ms = operation.expire_at_ms,
+                                    .terms = {.if_absent = has(op_flag::kIfAbsent),
+                                              .if_present = has(op_flag::kIfPresent),
+                                              .tells_old = has(op_flag::kReturnOld),
+                                              .keeps_expiry = has(op_flag::kKeepExpiry)}});
+    case Modification::kDelete:
+      return visitor(Delete{});
+    case Modification::kGetDelete:
+      return visitor(Delete{.tells_old = true});
+    case Modification::kAppend:
+      return visitor(Append{.tail = operation.value.bytes()});
+    case Modification::kSetRange:
+      return visitor(SetRange{.offset = operation.integer, .patch = operation.value.bytes()});
+    case Modification::kIncrement:
+      return visitor(Increment{.by = operation.integer});
+    case Modification::kIncrementByFloat:
+      return visitor(IncrementByFloat{.by = operation.value.bytes()});
+    case Modification::kExpire:
+      return visitor(Expire{.at_ms = operation.expire_at_ms,
+                            .terms = {.if_none = has(op_flag::kExpireIfNone),
+                                      .if_any = has(op_flag::kExpireIfAny),
+                                      .if_later = has(op_flag::kExpireIfLater),
+                                      .if_earlier = has(op_flag::kExpireIfEarlier)},
+                            .tells_old = has(op_flag::kReturnOld)});
+    case Modification::kPersist:
+      return visitor(Persist{.tells_old = has(op_flag::kReturnOld)});
+    case Modification::kBitfield:
+      return visitor(EditBits{.program = operation.value.bytes()});
+    default:
+      return visitor(std::monostate{});
+  }
+}
+
+}  // namespace kindred
