@@ -10,7 +10,7 @@
 namespace kindred::plugins {
 
 // Copies keys and values into one arena, so the caller's buffers are free at once. Build it, apply
-// it, clear() it and build the next: after a few rounds it no longer allocates. One thread at a
+// it, clear() it and build the next: after a few uses it no longer allocates. One thread at a
 // time.
 class WriteBatch {
  public:

@@ -136,9 +136,9 @@ bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
   return checksum_of(seed, record.data(), body_bytes) == get<std::uint64_t>(&record[20]);
 }
 
-// What is wrong with the place where a log's whole records end; empty where a crash explains it.
+// What is wrong with the place where a log's intact records end; empty where a crash explains it.
 // A crash leaves zeros in place of sectors that were not written, and the file no shorter than it
-// was at the last sync. `synced`: as the last whole record has it.
+// was at the last sync. `synced`: as the last intact record has it.
 std::string_view harm_at_end(std::string_view file, std::size_t at, std::uint64_t seed,
                              std::uint64_t synced) {
   const std::string_view rest = file.substr(at);

@@ -33,7 +33,7 @@ class WriteLog {
   // Everything up to `bytes` is on the device. Concurrent calls share syncs.
   Status sync(std::uint64_t bytes);
   std::uint64_t bytes() const { return bytes_.load(std::memory_order_acquire); }
-  // Nothing may be appended any more: what is there is read as far as it is whole.
+  // Nothing may be appended any more: what is there is read as far as it is intact.
   bool is_broken() const;
 
  private:
@@ -54,8 +54,8 @@ class WriteLog {
 };
 
 // Calls `replay` with each batch, in order, up to where a crash or a loss of power left nothing
-// whole. Damage that these can't explain is kCorruption; if it is to be borne, whatever is whole is
-// replayed.
+// whole. Damage that these can't explain is kCorruption; if it is to be borne, whatever is intact
+// is replayed.
 Status read_log(const std::string& path, bool bears_damage,
                 const std::function<void(const WriteBatch& batch)>& replay);
 

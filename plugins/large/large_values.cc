@@ -26,7 +26,7 @@ constexpr std::uint64_t kFileValueBytes = 1 << 20;
 constexpr std::uint64_t kFileValueBytesMax = std::uint64_t{1} << 40;
 constexpr char kDirectory[] = "/large-values";
 
-// A file is whole and on the device before the engine gets the reference to it, so what a crash
+// A file is complete and on the device before the engine gets the reference to it, so what a crash
 // leaves too much is a file that nobody refers to. A reference that the engine has durably replaced
 // never comes back: then the file may go.
 class LargeValuesEngine final : public Engine {

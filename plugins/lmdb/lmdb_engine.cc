@@ -290,7 +290,7 @@ class LmdbEngine : public Engine {
     if (begin.empty() && end.empty()) {
       return environment_->write([this](MDB_txn* txn) { return ::mdb_drop(txn, records_, 0); });
     }
-    // In steps: one transaction that frees a large partition would hold all its pages.
+    // Piece by piece: one transaction that frees a large partition would hold all its pages.
     bool more = true;
     while (more) {
       Status status = environment_->write([&](MDB_txn* txn) {

@@ -7,9 +7,9 @@
 //   chunk    entries:         | p record | p record | ... |  up to 128
 //
 // A prefix is a key's first eight bytes as a big-endian number, so numbers compare as keys do, and
-// most steps touch no record. Stored keys begin with uniform hash bits; the place of a prefix is
-// therefore guessed by interpolation and corrected by a galloping search: root and groups stay in
-// the CPU's caches, and a lookup misses about twice, on the entry and on the record. Keys of any
+// most comparisons touch no record. Stored keys begin with uniform hash bits; the place of a prefix
+// is therefore guessed by interpolation and corrected by a galloping search: root and groups stay
+// in the CPU's caches, and a lookup misses about twice, on the entry and on the record. Keys of any
 // other distribution cost binary searches, and equal prefixes comparisons of records.
 #pragma once
 
@@ -94,7 +94,7 @@ class OrderedIndex {
     std::uint64_t prefix;
     Record record;
   };
-  // Capacity is set in small steps: doubling would leave a third of the memory unused.
+  // Capacity is raised by little: doubling would leave a third of the memory unused.
   using Chunk = boost::container::vector<
       Entry, boost::container::new_allocator<Entry>,
       boost::container::vector_options_t<boost::container::stored_size<std::uint16_t>>>;

@@ -108,7 +108,7 @@ std::string_view name_of(CommandFlag flag);      // "write"
 std::string_view name_of(AclCategory category);  // "keyspace"
 std::string_view name_of(KeyFlag flag);          // "RO"
 
-// Where the keys are among the arguments (the command's name is 0): first, first + step ... up to
+// Where the keys are among the arguments (the command's name is 0): first, first + stride ... up to
 // `last`, which counts from the end where it is negative. first 0: no keys.
 struct KeyPositions {
   int first = 0;

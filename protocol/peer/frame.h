@@ -44,7 +44,7 @@ struct FrameHeader {
   bool is_checked = false;     // read: the sender's version checks its headers
 };
 
-/// A whole, verified frame.
+/// A complete, verified frame.
 struct Frame {
   FrameHeader header;
   std::string_view payload;

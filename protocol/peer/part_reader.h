@@ -15,8 +15,8 @@ namespace kindred {
 /// The frame that PartReader::take() gave.
 [[nodiscard]] Frame frame_in(ByteBlock& whole);
 
-/// Puts a large frame together from its parts. What it costs is spread over them: no step copies or
-/// checks more than a part, and the whole frame can be handed on without a copy. Parts come in
+/// Assembles a large frame from its parts. What it costs is spread over them: no step copies or
+/// checks more than a part, and the assembled frame can be handed on without a copy. Parts come in
 /// verified frames, so the length in the first is as it was sent, and memory is taken for all of it
 /// at once: the system gives it as it is written to. One thread.
 class PartReader {
@@ -24,12 +24,12 @@ class PartReader {
   /// As FrameReader's.
   void set_cluster(ClusterId cluster_id) { cluster_id_ = cluster_id; }
 
-  /// Takes the payload of the next part. kFrame: the frame is whole, take() it. After kError, for
-  /// which error() has the reason, close the link.
+  /// Takes the payload of the next part. kFrame: the frame is complete, take() it. After kError,
+  /// for which error() has the reason, close the link.
   [[nodiscard]] FrameStatus add(std::string_view part);
   FrameError error() const { return error_; }
 
-  /// The whole frame, header included, once.
+  /// The assembled frame, header included, once.
   [[nodiscard]] boost::intrusive_ptr<ByteBlock> take();
 
   /// Of the frame's message, where one has begun that has any; else 0.

@@ -17,7 +17,7 @@ namespace kindred {
 /// What lies under the key of the record.
 struct CollectionHead {
   uint32_t life =
-      0;  // its elements' records have the same number; a new whole record gets a new one
+      0;  // its elements' records have the same number; a new full record gets a new one
   uint64_t change = 0;  // of this life, from 0
   uint64_t count = 0;   // of its siblings
   uint64_t sum = 0;     // of digest_of() their dots

@@ -74,7 +74,7 @@ bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* sta
   return true;
 }
 
-// Not elements: a collection is kept for long, and one of them would keep a whole record alive.
+// Not elements: a collection is kept for long, and one of them would keep a full record alive.
 void LargeRecords::share_strings(State* state) const {
   for (Sibling& sibling : state->siblings) {
     if (sibling.type != kTypeString || sibling.value.size() < kLargeValueBytes) {

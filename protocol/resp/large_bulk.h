@@ -32,7 +32,7 @@ class LargeBulk {
   size_t capacity_bytes() const { return block_->size(); }
   bool is_whole() const { return size_ == length_; }
 
-  // Room for more, never none; not once it is whole.
+  // Room for more, never none; not once it is complete.
   [[nodiscard]] std::span<char> writable() {
     if (room() == 0) {
       ByteBlock::grow(&block_, granted());
@@ -45,7 +45,7 @@ class LargeBulk {
     size_ += size;
     return size;
   }
-  // Once it is whole.
+  // Once it is complete.
   Value value() const { return Value::with_room(block_, {bytes(), size_}); }
 
  private:

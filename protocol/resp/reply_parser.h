@@ -48,7 +48,7 @@ class ReplyParser {
  public:
   void feed(std::string_view bytes);
 
-  // Moves the next whole reply into `reply`. kError: not RESP; nothing more can be read.
+  // Moves the next complete reply into `reply`. kError: not RESP; nothing more can be read.
   [[nodiscard]] ReplyStatus next(Reply& reply);
 
  private:
@@ -61,7 +61,7 @@ class ReplyParser {
   ReplyStatus read_element(Reply& reply, size_t& children);
   ReplyStatus read_sized(char type, std::string_view size, size_t line_end, Reply& reply);
   ReplyStatus read_aggregate(char type, std::string_view size, Reply& reply, size_t& children);
-  // Hangs `reply` into the open aggregates; true once the outermost is whole, which it then is.
+  // Hangs `reply` into the open aggregates; true once the outermost is complete, which it then is.
   bool close(Reply& reply);
 
   std::string buffer_;

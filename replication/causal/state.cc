@@ -16,7 +16,7 @@ bool by_dot(const Sibling& sibling, const Dot& dot) {
 
 __extension__ typedef unsigned __int128 Wide;  // NOLINT(modernize-use-using): not of an extension
 
-/// Both halves of a product, the step of wyhash (Wang Yi, 2019): every write digests its key's
+/// Both halves of a product, the mixing of wyhash (Wang Yi, 2019): every write digests its key's
 /// state twice, and this is four instructions a pair.
 uint64_t absorb(uint64_t sum, uint64_t first, uint64_t second) {
   const Wide product = Wide{first ^ 0x9e3779b97f4a7c15ULL} * Wide{second ^ sum};

@@ -39,7 +39,7 @@ struct Sibling {
 
 using Siblings = boost::container::small_vector<Sibling, 1>;
 
-/// A key's whole replicated state. Siblings are sorted by dot. A state with a context and no
+/// A key's full replicated state. Siblings are sorted by dot. A state with a context and no
 /// sibling is a tombstone; a state without a context is "never written".
 struct State {
   CausalContext context;

@@ -44,7 +44,7 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
 /// SET and DEL: replaces everything that the state holds and raises the floor.
 void apply_register(State& state, const Dot& dot, const NewVersion* version);
 
-/// A register write again under a higher dot, covering what the first round covered
+/// A register write again under a higher dot, covering what the first try covered
 /// (`first_round`: the state's context just after the first write), no more.
 void apply_restamp(State& state, const CausalContext& first_round, const Dot& dot,
                    const NewVersion* version);

@@ -21,8 +21,8 @@ constexpr double kHedgeAllowanceMax = 10;
 /// A replica that takes so many times as long as 99 in 100 reads is silent, not slow.
 constexpr uint64_t kSilentAtP99s = 4;
 
-/// A streaming estimate of the 99th percentile (Ma, Muthukrishnan, Sandler 2013, "frugal"): steps
-/// up 99 times as far as it steps down.
+/// A streaming estimate of the 99th percentile (Ma, Muthukrishnan, Sandler 2013, "frugal"): goes
+/// up 99 times as far as it goes down.
 void learn_p99(double* estimate_us, double sample_us) {
   const double step = std::max(1.0, *estimate_us * 0.01);
   *estimate_us += sample_us > *estimate_us ? step * 0.99 : -step * 0.01;

@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-/// What a careless implementation would ship: the new version alone, under the whole context.
+/// What a careless implementation would ship: the new version alone, under the full context.
 State bare_write(const State& state, const Dot& dot) {
   State bare;
   bare.context = state.context;

@@ -17,7 +17,7 @@
 namespace kindred {
 
 /// Writes that compute nothing (SET, DPUT, DDEL) and WAIT: stamped above what this node holds and
-/// stored here, then the whole state goes to the other owners until W of them hold it (paper,
+/// stored here, then the full state goes to the other owners until W of them hold it (paper,
 /// section 4.5). Read-modify-writes are for ModifyBatches.
 class Writes {
  public:

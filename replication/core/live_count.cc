@@ -184,7 +184,7 @@ void LiveCount::restore(const CountFigures& figures) {
 }
 
 void LiveCount::expire(uint64_t now_ms) {
-  // The clock may step back: what was taken off stays off, so counts never go wrong twice.
+  // The clock may jump back: what was taken off stays off, so counts never go wrong twice.
   passed_tick_ = std::max(passed_tick_, now_ms / kTickMs);
   while (!dying_.empty() && dying_.begin()->first <= passed_tick_) {
     const auto [tick, keys] = *dying_.begin();

@@ -39,7 +39,7 @@ struct Member {
 };
 
 /// How far a partition has come on its way from the ring's owners to new ones. Writes need a quorum
-/// of both. docs/design/ring-changes.md says why a move takes these steps.
+/// of both. docs/design/ring-changes.md says why a move takes these phases.
 enum class MovePhase : uint8_t {
   kReadOld = 1,  // the ring's owners serve and coordinate; the new ones are being filled
   kReadNew = 2,  // the new owners, whole now, serve and coordinate

@@ -47,7 +47,7 @@ struct ClockReading {
 /// of the members it hears, itself included. Not thread-safe.
 class ClusterClock {
  public:
-  /// How far the offset moves in one probe round, once it was set at all.
+  /// How far the offset moves in one beat, once it was set at all.
   static constexpr int64_t kSlewMsMax = 5;
   /// An offset that is farther off jumps. No slow answer makes a reading as wrong as that.
   static constexpr int64_t kJumpMs = 1'000;
@@ -57,24 +57,24 @@ class ClusterClock {
   static constexpr int64_t kErrorMsMax = 5'000;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
 
-  /// `offset_ms` as kept from the last run. The first round that may set it still jumps.
+  /// `offset_ms` as kept from the last run. The first beat that may set it still jumps.
   void restore(int64_t offset_ms) { setting_ = {.offset_ms = offset_ms}; }
 
   /// Call it before anything is done with `now`. Where others tell the time, setting this machine's
   /// clock does not move the cluster's: the offset takes it up. Returns by how much it was set.
   int64_t follow(LocalTime now, std::size_t member_count);
 
-  /// Ends a round of probes. `readings`: of each other member heard lately.
+  /// Ends a beat of probes. `readings`: of each other member heard lately.
   /// `member_count` includes this node. True where the offset changed. Nothing changes
   /// while fewer than a majority, or fewer than three clocks, are heard; but two of three that
   /// agree are enough.
   bool end_round(std::span<const ClockReading> readings, std::size_t member_count);
 
-  /// Whether a round has set the offset since the start.
+  /// Whether a beat has set the offset since the start.
   bool is_set() const { return is_set_; }
   const ClockSetting& setting() const { return setting_; }
   int64_t offset_ms() const { return setting_.offset_ms; }
-  /// How far the cluster clock of some member may be from this node's, as of the last round; 0
+  /// How far the cluster clock of some member may be from this node's, as of the last beat; 0
   /// where a majority of the machines' clocks and one more agree (docs/design/founding.md).
   uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
 

@@ -19,7 +19,7 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterDocument* next);
 [[nodiscard]] std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& seen,
                                          ClusterDocument* next);
 
-/// The steps of a Regrouping. One that comes for another phase, or for another `since_epoch` than
+/// The phases of a Regrouping. One that comes for another phase, or for another `since_epoch` than
 /// the document's, is refused: several nodes may drive at once.
 [[nodiscard]] std::string begin_regrouping(const Keyspaces& wanted, NodeId driver,
                                            ClusterDocument* next);

@@ -57,7 +57,7 @@ struct MembershipMetrics {
 
 /// One node's part in its cluster: founds it together with the nodes that its seeds name, or joins
 /// it; keeps the cluster document, votes on the next one, proposes what operators ask for, what
-/// waiting nodes need and the steps of moves; tells who is up, keeps the cluster clock and
+/// waiting nodes need and the advances of moves; tells who is up, keeps the cluster clock and
 /// coordinates FLUSHALL.
 /// A plain state machine: every method that takes a time is a step; what it decides comes out
 /// through MembershipPorts. Not thread-safe, one thread steps it; steps don't nest.
@@ -66,7 +66,7 @@ class Membership {
   static constexpr uint64_t kRoundUs = 500'000;
   /// How long a node that has started waits for the clocks of others; see knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;
-  /// A round comes so much earlier where this node is awake anyway.
+  /// A beat comes so much earlier where this node is awake anyway.
   static constexpr uint64_t kRoundEarlyUsMax = kRoundUs / 2;
 
   /// `ports` outlives the machine.

@@ -4,7 +4,7 @@
 #include "replication/membership/membership.h"
 
 // What members do for the cluster unasked: take waiting nodes in, readmit wiped ones, and, as the
-// driver, take moving partitions to their next step.
+// driver, take moving partitions to their next phase.
 
 namespace kindred {
 namespace {

@@ -278,7 +278,7 @@ void Membership::become_member(LocalTime now) {
     offer_document(member.peer_address, true);
   }
   member_round(now);
-  // Nodes that started together should not probe in step for ever.
+  // Nodes that started together should not probe in unison for ever.
   next_round_us_ = now.mono_us + kRoundUs / 2 + ports_.random() % (kRoundUs / 2);
 }
 

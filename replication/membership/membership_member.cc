@@ -360,7 +360,7 @@ void Membership::member_round(LocalTime now) {
   check_seeds(now);
 }
 
-// The first reading does not wait for a round's end where nobody is left to hear.
+// The first reading does not wait for a beat's end where nobody is left to hear.
 void Membership::await_time(LocalTime now) {
   if (knows_time_) {
     return;

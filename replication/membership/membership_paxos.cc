@@ -181,7 +181,7 @@ void Membership::propose(LocalTime now, bool finishes) {
   }
   const Ballot ballot{highest_round_ + 1, record_.node_id};
   if (!acceptor.prepare(instance, ballot)) {
-    return;  // never: the round is above all that it promised
+    return;  // never: the number is above all that it promised
   }
   ++attempts_;
   proposer_.emplace(*document_, ballot, own_proposal_);

@@ -13,7 +13,7 @@ using Owners = std::vector<NodeId>;
 bool contains(std::span<const NodeId> list, NodeId node);
 
 /// A document's ring and moves taken apart, to be altered list by list and put together again. What
-/// is altered steps to the document's epoch at once. The document outlives it.
+/// is altered gets the document's epoch at once. The document outlives it.
 class Lists {
  public:
   explicit Lists(ClusterDocument* document);
@@ -26,7 +26,8 @@ class Lists {
 
   void set_owners(PartitionIndex partition, Owners owners);
   void set_move(PartitionIndex partition, std::optional<Move> move);
-  /// Another layer of partitions, with the owners and moves that `around`'s have. Both step.
+  /// Another layer of partitions, with the owners and moves that `around`'s have. Both get a new
+  /// epoch.
   void add_layer(uint32_t around);
   /// Writes ring and moves into the document. The last call.
   void put_together();

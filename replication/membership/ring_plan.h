@@ -9,7 +9,7 @@
 #include "replication/membership/cluster.h"
 
 // What follows from a cluster document: pure functions, the same at every node. Those that alter a
-// document are given the next one, its epoch raised already: the partitions they touch step to it.
+// document are given the next one, its epoch raised already: the partitions they touch get it.
 // docs/design/ring-changes.md says why the rules are these.
 
 namespace kindred {
@@ -18,7 +18,7 @@ namespace kindred {
 ClusterDocument next_document(const ClusterDocument& document);
 
 /// Whether `document` can follow `before` as its next epoch: the same cluster and generation, the
-/// flush stamp and steps not lower, the ring of the same size. What a voter checks.
+/// flush stamp and epochs not lower, the ring of the same size. What a voter checks.
 bool may_follow(const ClusterDocument& before, const ClusterDocument& document);
 
 /// The member that an operator means: by name, peer address ("host:port") or id (16 hex digits).
@@ -59,7 +59,7 @@ struct MemberProgress {
 /// By member; one that told nothing is missing.
 using Progress = std::map<NodeId, MemberProgress>;
 
-/// Takes each partition that is ready to its next step, and leaving members that hold nothing off
+/// Takes each partition that is ready to its next phase, and leaving members that hold nothing off
 /// the members. False where nothing was ready, and nothing changed. `read_quorum`: the lowest R of
 /// any key, of members that have not told theirs.
 [[nodiscard]] bool take_steps(const Progress& progress, uint32_t read_quorum,

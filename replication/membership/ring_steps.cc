@@ -61,7 +61,7 @@ bool may_step(const Move& move, std::span<const NodeId> owners, uint64_t step, u
               : all_whole(move.new_owners, move.partition, step, progress));
 }
 
-/// A member that no list names goes once it said so of itself, under all steps there were.
+/// A member that no list names goes once it said so of itself, under all epochs there were.
 bool drop_departed(const Progress& progress, ClusterDocument* document) {
   const uint64_t last_step =
       document->epochs.empty() ? 1 : *std::ranges::max_element(document->epochs);
@@ -94,7 +94,7 @@ bool take_steps(const Progress& progress, uint32_t read_quorum, ClusterDocument*
       lists.set_move(partition, std::nullopt);
     }
   }
-  // A member that this very step leaves without a place has yet to hand over what it holds.
+  // A member that this very advance leaves without a place has yet to hand over what it holds.
   const bool has_dropped = drop_departed(progress, document);
   if (has_stepped) {
     lists.put_together();

@@ -69,8 +69,8 @@ struct SwimConfig {
   // A link is down when a question and all after it stay unanswered until phi reaches 8.
   uint64_t silence_us_min = 1'200'000;
   uint64_t silence_us_max = 2'000'000;
-  // A suspicion that nobody refutes becomes a death after this and a step for each doubling of the
-  // cluster, the time that a refutation takes to come round.
+  // A suspicion that nobody refutes becomes a death after this and some more for each doubling of
+  // the cluster, the time that a refutation takes to come round.
   uint64_t suspicion_us = 600'000;
   uint64_t suspicion_step_us = 50'000;
 };
@@ -234,7 +234,7 @@ class Swim {
   std::vector<Question> questions_;  // by sequence
   uint64_t last_sequence_;
   std::vector<NodeId> suspected_;
-  std::vector<NodeId> round_;  // whom to probe, in this round's order
+  std::vector<NodeId> round_;  // whom to probe, in this pass's order
   std::size_t round_next_ = 0;
   NodeId lost_last_ = 0;  // of the members that are down, whom was probed last
 

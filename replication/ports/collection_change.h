@@ -14,7 +14,7 @@ struct CollectionChange {
   std::span<const Dot> removed;
   std::span<const Sibling* const> added;  // in any order
 
-  /// Of the whole record's state.
+  /// Of the full record's state.
   void apply_to(State* state) const {
     state->context = head.context;
     state->floor = head.floor;

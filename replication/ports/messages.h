@@ -70,7 +70,7 @@ struct ReplicateAck {
   Round round = 0;  // kUnclean: the last one that the copy knows to be agreed
 };
 
-/// Asks for a key's digest, or its whole state.
+/// Asks for a key's digest, or its full state.
 struct Fetch {
   MessageId id = 0;
   Epoch epoch = 0;
@@ -152,7 +152,7 @@ struct LookedWrite {
   Dot dot;  // as told
   Durability durability = Durability::kMemory;
   std::span<const RangeEntry> entries;  // one at least, all of one partition
-  /// Entry by entry, or empty. 0: the record is the key's whole state. Else it is a change of a
+  /// Entry by entry, or empty. 0: the record is the key's full state. Else it is a change of a
   /// large collection, and merges with a copy that knows all that the dot's actor did up to the
   /// stamp below this one. Only for peers with PeerSkills::changes.
   std::span<const Stamp> follows = {};

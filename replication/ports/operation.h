@@ -106,7 +106,7 @@ inline constexpr uint16_t kWantState = 256;
 // Beside kWantState: what a resolver makes of it in the outcome's value, if it makes one (COPY).
 inline constexpr uint16_t kWantResolved = 512;
 // kRead: the value holds a question (encode_question()), and the answer is wanted, not the state's
-// values. Who doesn't know this flag tells the whole state.
+// values. Who doesn't know this flag tells the full state.
 inline constexpr uint16_t kWantAnswer = 1024;
 // kRead: the outcome's state is wanted without its values (EXISTS, TTL).
 inline constexpr uint16_t kWithoutValues = 2048;

@@ -77,7 +77,7 @@ class ShardPorts {
     return store(key, encode(key, state), durability, token);
   }
   /// The same for a large collection of which the engine has a record: what that becomes. As it
-  /// stands here for drivers that always can load, and keep records whole.
+  /// stands here for drivers that always can load, and keep records unsplit.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, const CollectionChange& change,
                                           Durability durability, StoreToken token) {
     State state;

@@ -15,7 +15,7 @@
 namespace kindred {
 
 /// Hands over departing copies, which no preference list names any more, and erases them. Page by
-/// page, a few partitions at a time: each key's digest is compared with every holder's, the whole
+/// page, a few partitions at a time: each key's digest is compared with every holder's, the full
 /// state is sent where they differ, and a page is done once all holders have it. What goes wrong
 /// (a holder is down, or goes by another epoch) is begun again from that page; new owners get all.
 class Departure {

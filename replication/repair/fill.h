@@ -15,7 +15,7 @@ namespace kindred {
 /// Makes filling and arriving copies whole: merges every key of the partition from enough other
 /// owners, page by page, a few partitions at a time: N-W+1 of a list that are whole, or all others,
 /// whole or not. Which lists, says docs/design/ring-changes.md. Only owners that go by the same
-/// step count.
+/// epoch count.
 class Fill {
  public:
   explicit Fill(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}

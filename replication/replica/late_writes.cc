@@ -38,7 +38,7 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
   late.bytes += late.writes.back().size_bytes();
 }
 
-/// Who sent the write sends the whole state then, as to any copy that has to be asked once more.
+/// Who sent the write sends the full state then, as to any copy that has to be asked once more.
 void LateWrites::refuse(NodeId from, MessageId id) {
   ReplicateAck ack;
   ack.id = id;

@@ -14,8 +14,8 @@
 namespace kindred {
 
 /// Changes of large collections at a copy that lacks what they change: it was away, or that is
-/// still on its way. They wait here while the copy fetches the whole state from who sent them, and
-/// are acknowledged when it has them. What can't wait is refused, and comes as a whole state.
+/// still on its way. They wait here while the copy fetches the full state from who sent them, and
+/// are acknowledged when it has them. What can't wait is refused, and comes as a full state.
 class LateWrites {
  public:
   /// Stores a write that waited; it may come back here.

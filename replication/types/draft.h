@@ -28,7 +28,7 @@ class Draft {
 
   /// Knows no key any more, and nothing was written.
   void begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes_max);
-  /// Steps may be on versions (is_of_versions()), until the next begin(). Before any add(). Their
+  /// Actions may be on versions (is_of_versions()), until the next begin(). Before any add(). Their
   /// outcomes tell made-up dots, so all of them are kept: the owner tells the true ones.
   void allow_versions(Resolve resolve, size_t siblings_max);
   /// What a read with kWantState and kWantResolved found, which holds its own bytes. `keyspace` may
@@ -41,14 +41,14 @@ class Draft {
   /// The one that was written last, which comes first in the program.
   KeyRef first_key() const { return key(first_place()); }
 
-  /// A step of a command, on the key at `step.key`.
+  /// An action of a command, on the key at `step.key`.
   Outcome run(Step step);
-  /// Keeps the steps since the last call if they changed something, and tells whether they did.
+  /// Keeps the actions since the last call if they changed something, and tells whether they did.
   bool end_command();
   /// Those that were kept, each with what it came to.
   std::span<const Step> steps() const { return steps_; }
 
-  /// Leaves all but the first `kept` steps out of the program. No step may run afterwards.
+  /// Leaves all but the first `kept` actions out of the program. No action may run afterwards.
   void cut_off(size_t kept) { steps_.resize(kept); }
 
   /// Whether it is more than one message should carry.
@@ -62,7 +62,7 @@ class Draft {
     std::string name;
     KeyRef ref;
     uint64_t witness = 0;
-    bool has_siblings = true;          // no step has replaced them
+    bool has_siblings = true;          // no action has replaced them
     std::optional<Keyspace> keyspace;  // for versions_
   };
 

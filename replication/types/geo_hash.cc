@@ -4,8 +4,8 @@
 #include <cmath>
 #include <string_view>
 
-// Redis's scores, distances and texts come out to the last digit, so the steps of each computation
-// and their order are those of Redis 7.0.
+// Redis's scores, distances and texts come out to the last digit, so the operations of each
+// computation and their order are those of Redis 7.0.
 
 namespace kindred {
 

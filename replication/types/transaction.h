@@ -18,7 +18,7 @@ class VersionActions;
 /// means that the key was written, or expired, in between (WATCH).
 [[nodiscard]] uint64_t witness(const State& state, uint64_t now_ms);
 
-/// Commands on keys of one partition that are carried out together, if those of the keys that are
+/// Commands on keys of one partition that are carried out as one, if those of the keys that are
 /// watched are still as they were.
 struct TransactionProgram {
   static constexpr size_t kKeysMax = 256;
@@ -88,7 +88,7 @@ struct TransactionResult {
                                             const MutationTime& time, const MutationLimits& limits,
                                             VersionActions* versions = nullptr);
 
-/// Computes a kTransaction on one key, whose outcome is the whole's.
+/// Computes a kTransaction on one key, whose outcome is the program's.
 [[nodiscard]] Mutation mutate_transaction(const Operation& operation, const State& state,
                                           const Sibling* old, uint64_t now_ms,
                                           const MutationLimits& limits);

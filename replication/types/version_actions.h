@@ -21,7 +21,7 @@ namespace kindred {
 [[nodiscard]] Mutation write_of(Workspace& workspace, bool has_siblings);
 
 /// Contexts and states as programs and their outcomes carry them. What is taken holds its own
-/// bytes; the taker tells whether it was whole.
+/// bytes; the taker tells whether it was complete.
 void put_context(std::string* out, const ClientContext& context);
 void put_state(std::string* out, const State& state);
 [[nodiscard]] ClientContext take_context(Taker& taker);

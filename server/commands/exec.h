@@ -5,7 +5,7 @@
 #include "replication/types/transaction.h"
 #include "server/session/call.h"
 
-// What the two ways share in which EXEC runs a queue as one: as a list of steps, or on a draft.
+// What the two ways share in which EXEC runs a queue as one: as a list of actions, or on a draft.
 
 namespace kindred {
 
@@ -21,8 +21,8 @@ namespace kindred {
 /// The queue can't run as one: it is sent like a pipeline, or refused after WATCH.
 void exec_apart(Call& call, bool is_watched);
 
-/// Of a transaction on `key`: the most that a step asks for (DPUT ... W 3), and never less than is
-/// configured.
+/// Of a transaction on `key`: the most that an action asks for (DPUT ... W 3), and never less than
+/// is configured.
 [[nodiscard]] QuorumSpec quorum_of_steps(SessionHub& hub, const KeyRef& key,
                                          std::span<const TransactionProgram::Action> steps);
 

@@ -47,8 +47,8 @@ Operation Gather::operation(Call& call, size_t index) {
   return operation;
 }
 
-/// Asks for as many as may be in flight; the next round begins when the whole last one is answered,
-/// as a part's number says its place in the round alone. A key that is named twice, and whose
+/// Asks for as many as may be in flight; the next wave begins when the whole last one is answered,
+/// as a part's number says its place in the wave alone. A key that is named twice, and whose
 /// requests must not overlap, waits for its earlier one: nothing else of the connection is in the
 /// way (Call::must_wait).
 void Gather::ask_next(Call& call) {

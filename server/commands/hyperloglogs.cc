@@ -44,7 +44,7 @@ void run_pfadd(Call& call) {
 
 void tell_distinct(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kOk && !outcome.is_answered) {
-    // A node of the version before told the whole state.
+    // A node of the version before told the full state.
     answer_question({.what = StringQuestion::What::kDistinct},
                     found_sibling(outcome, call.now_ms()), &outcome);
   }

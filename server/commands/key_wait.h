@@ -22,7 +22,7 @@ namespace kindred {
 ///    not wait, in MULTI or because its time is over. Else `again` is called, perhaps much later,
 ///    whenever a try may be worth it: back to asking.
 /// 3. Where it gets something, or an error, it replies. That ends the wait.
-/// No step depends on what others did to the keys meanwhile, or on which nodes serve them.
+/// No stage depends on what others did to the keys meanwhile, or on which nodes serve them.
 ///
 /// PopFirst is such a command that takes. One that reads sets `takes` to false, and says by saw()
 /// what it has seen.

@@ -128,7 +128,7 @@ bool expire_conditions(Call& call, string_change::ExpireTerms* terms) {
 }
 
 /// WAIT: asks the coordinator of the key written last to spread it and to count the copies, in
-/// rounds, so that a client that went away leaves nothing waiting for long.
+/// several tries, so that a client that went away leaves nothing waiting for long.
 class Wait final : public Task {
  public:
   Wait(int64_t copies, uint64_t until_ms) : copies_(copies), until_ms_(until_ms) {}
@@ -141,7 +141,7 @@ class Wait final : public Task {
     reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
                                       ? outcome.integer
                                       : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
-    // A round that ended early has nobody left to wait for.
+    // A try that ended early has nobody left to wait for.
     const bool is_wanted = !call.session().is_closed() && !call.hub().is_stopping();
     const bool may_grow = is_wanted && now_ms - asked_at_ms_ >= round_ms_ / 2;
     if (reached_ >= copies_ || now_ms >= until_ms_ || !may_grow) {

@@ -17,7 +17,7 @@ namespace kindred {
 [[nodiscard]] std::optional<ListEnd> list_end_argument(Call& call, size_t index);
 
 /// LMOVE and RPOPLPUSH, from the key at argument 1 to the one at argument 2. Keys of one partition
-/// are changed together. Others may lie at different nodes: then the element is lent while it is
+/// are changed as one. Others may lie at different nodes: then the element is lent while it is
 /// pushed, so that nobody else gets it, and taken only afterwards. Whatever fails, it shows in one
 /// of the lists, and others can pop it again after a while if nobody came to take it.
 class MoveElement : public Stages {

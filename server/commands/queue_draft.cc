@@ -258,7 +258,7 @@ void QueueDraft::release_claim(Call& call) {
   }
 }
 
-/// Gives the commands on versions what their steps came to at the owner. False: it is unreadable.
+/// Gives the commands on versions what their actions came to at the owner. False: it is unreadable.
 bool QueueDraft::take_versions(std::string_view outcomes) {
   std::vector<Outcome> results;
   if (!of_versions_.empty() && (!decode_action_outcomes(outcomes, &results) ||

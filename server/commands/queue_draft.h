@@ -14,8 +14,8 @@
 
 namespace kindred {
 
-/// EXEC of a queue that is no list of steps, since what it writes depends on what it reads: it has
-/// a script, SMOVE, SORT, ZUNIONSTORE or the like. It runs on what was read of its keys, as a
+/// EXEC of a queue that is no list of actions, since what it writes depends on what it reads: it
+/// has a script, SMOVE, SORT, ZUNIONSTORE or the like. It runs on what was read of its keys, as a
 /// script does, and again where they have changed before it is written.
 class QueueDraft final : public Stages {
  public:
@@ -37,7 +37,7 @@ class QueueDraft final : public Stages {
   void ring_figures_done(Call& call, RingFigures& figures) override;
 
  private:
-  /// The steps of a command whose reply tells dots, which only the owner can give.
+  /// The actions of a command whose reply tells dots, which only the owner can give.
   struct OfVersions {
     size_t command = 0;
     size_t first_step = 0;

@@ -61,7 +61,7 @@ void tell_answer(Call& call, Outcome& outcome) {
   StringQuestion question;
   static_cast<void>(decode_question(call.slot().key, &question));  // made by ask_string()
   if (outcome.code == OutcomeCode::kOk && !outcome.is_answered) {
-    // A node of the version before told the whole state.
+    // A node of the version before told the full state.
     answer_question(question, found_sibling(outcome, call.now_ms()), &outcome);
   }
   if (call.failed(outcome)) {

@@ -29,7 +29,7 @@ class ScriptKeys final : public StepRunner {
   [[nodiscard]] KeyRef first_key() const { return draft_.first_key(); }
   Draft& draft() { return draft_; }
 
-  /// A command begins, whose steps run() gets, and has ended.
+  /// A command begins, whose actions run() gets, and has ended.
   void begin_command() {
     missing_.clear();
     has_met_other_database_ = false;
@@ -44,14 +44,14 @@ class ScriptKeys final : public StepRunner {
   Outcome run(const TransactionProgram::Action& step) override;
 
   bool has_written() const { return !draft_.steps().empty(); }
-  /// Tells those who listen to changes of keys. False where the steps did not come to what the
+  /// Tells those who listen to changes of keys. False where the actions did not come to what the
   /// script saw.
   [[nodiscard]] bool publish(std::string_view outcomes);
 
  private:
   SessionHub& hub_;
   Draft draft_;
-  std::vector<const CommandSpec*> specs_;  // of the draft's steps
+  std::vector<const CommandSpec*> specs_;  // of the draft's actions
   std::vector<std::string> missing_;
   bool has_met_other_database_ = false;
 };

@@ -76,7 +76,7 @@ void ScriptRun::claim_slot() {
   hub_.service().announce({.kind = Question::Kind::kClaim, .number = *claim_});
 }
 
-/// Before it does anything but use keys of its partition. False: it has stepped aside, as commands
+/// Before it does anything but use keys of its partition. False: it has stood aside, as commands
 /// before it are not answered yet.
 bool ScriptRun::go_alone(Call& call) {
   const bool is_alone = session_.let_script_go_alone(sequence_);

@@ -20,7 +20,7 @@ namespace kindred {
 
 namespace {
 
-/// Asks for the whole groups of a stream, and for `entries` of its entries.
+/// Asks for the full groups of a stream, and for `entries` of its entries.
 void ask_for_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
   ElementRequest request;
   request.type = kTypeStream;

@@ -49,7 +49,7 @@ Loop::Loop() : loop_(std::make_unique<uv_loop_t>()) {
 }
 
 Loop::~Loop() {
-  // Lets handles that are being closed end; a stop() that came too late ends the first round.
+  // Lets handles that are being closed end; a stop() that came too late ends the first period.
   while (uv_run(loop_.get(), UV_RUN_DEFAULT) != 0) {
   }
   must(uv_loop_close(loop_.get()), "uv_loop_close");

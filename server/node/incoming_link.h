@@ -102,7 +102,7 @@ class PeerLinks::Incoming final : public TcpHandler {
   static constexpr size_t kReadBytes = 64 * 1024;
   static constexpr size_t kHelloBytesMax = 1024;
 
-  /// Takes all whole frames. False where the link was closed: nothing of this is left.
+  /// Takes all complete frames. False where the link was closed: nothing of this is left.
   bool take_all() {
     Frame frame;
     FrameStatus status = FrameStatus::kFrame;

@@ -133,7 +133,7 @@ std::string encode_hello(const LinkHello& hello);
 [[nodiscard]] bool decode_hello(std::string_view bytes, LinkHello* hello);
 std::string encode_control(const ControlMessage& message);
 [[nodiscard]] bool decode_control(std::string_view bytes, ControlMessage* message);
-/// A whole frame with the message.
+/// A complete frame with the message.
 std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
 /// Of frames of kind kPublication.
 std::string encode_publication(const Publication& publication);

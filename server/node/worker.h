@@ -104,7 +104,7 @@ class Worker final : public ShardOutlet {
                            const std::function<void(uint64_t)>& progress);
 
   /// Orderly stop, first part: no more input and no new commands on keys; `done` once no
-  /// transaction and no write of several steps is left half done, or none has moved for so long.
+  /// transaction and no write of several stages is left half done, or none has moved for so long.
   /// All workers' shards are needed until then.
   void finish_begun(uint64_t patience_ms, std::function<void()> done);
   /// Then: `done` once nothing is in flight or the time is over; close_storage() last.

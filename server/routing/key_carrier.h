@@ -36,7 +36,7 @@ class KeyCarrier {
   /// Answers are only noted: they may come within a step of a shard.
   void answered(ClientToken token, Outcome&& outcome);
   void scanned(ClientToken token, ScanPage&& page);
-  /// Takes the next steps, and tells whose carrying has ended.
+  /// Goes on, and tells whose carrying has ended.
   void go_on(const std::function<void(const std::string& key, bool ok)>& ended);
 
  private:

@@ -14,7 +14,7 @@ constexpr uint64_t kQuietWaitMs =
 constexpr uint64_t kClosingMsMax = 3000;
 constexpr uint64_t kRestMs = 250;
 constexpr uint64_t kComplaintMs = 10'000;
-/// A request that ends while the first round goes may leave a hint at a member that has answered.
+/// A request that ends while the first pass goes may leave a hint at a member that has answered.
 constexpr unsigned kQuietRounds = 2;
 
 constexpr std::string_view kNotQuiet =

@@ -177,7 +177,7 @@ void Call::start(std::unique_ptr<Task> task) {
   Task& started = *task;
   slot().task = std::move(task);
   if (session_.transaction().runs_at_once()) {
-    // What can't be recorded as a whole asks for its steps one by one.
+    // What can't be recorded as a whole asks for its actions one by one.
     static_cast<void>(started.record(*this));
   }
   started.start(*this);

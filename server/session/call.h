@@ -47,7 +47,7 @@ class Call {
   /// The key at that argument.
   KeyRef key(size_t index);
 
-  /// Where the reply goes; it is whole when this Call ends.
+  /// Where the reply goes; it is complete when this Call ends.
   ReplyWriter& reply();
   /// A bulk in the reply, which shares the memory of a large value.
   void reply_value(const Value& value) {

@@ -58,7 +58,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
                               int file_descriptor);
   /// Null once closed.
   [[nodiscard]] Session* find(SessionId id);
-  /// The client is gone. A transaction or a write of several steps that has begun runs to its end;
+  /// The client is gone. A transaction or a write of several stages that has begun runs to its end;
   /// other answers are dropped when they come.
   void close(SessionId id);
 
@@ -204,11 +204,11 @@ class SessionHub final : public ServiceClient, private RoutePorts {
       submit_noted(token, spec, operation);
     }
   }
-  /// What the steps of a transaction need among their flags for their events to be told.
+  /// What the actions of a transaction need among their flags for their events to be told.
   uint16_t flags_for_events() const {
     return (wanted_changes() & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : uint16_t{0};
   }
-  /// Tells the events of such a step, which was carried out.
+  /// Tells the events of such an action, which was carried out.
   void publish_action(const CommandSpec& spec, const Operation& step, const Outcome& outcome);
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }

@@ -165,7 +165,8 @@ void Session::end_transaction() {
   flush_pushed();
 }
 
-/// Whether something has begun that is to be done whole: a queue, or a write of several steps.
+/// Whether something has begun that is to be done to its end: a queue, or a write of several
+/// stages.
 bool Session::must_finish() {
   if (transaction_.running()) {
     return true;

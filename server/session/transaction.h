@@ -70,8 +70,8 @@ class Transaction {
   /// Notes what of the queue the user may run. That is decided once, as EXEC begins.
   void check_access(const User& user);
 
-  // Where all keys are of one partition the queue's steps are first recorded and carried out
-  // together elsewhere; then the queue runs and takes their outcomes.
+  // Where all keys are of one partition the queue's actions are first recorded and carried out
+  // as one elsewhere; then the queue runs and takes their outcomes.
   bool recording() const { return record_ != nullptr; }
   /// `steps` gets what the commands come to, with `operation.key` in place of `key`, until null is
   /// given. The next command is then the first one again.
@@ -81,8 +81,8 @@ class Transaction {
     unpacked_bytes_ = 0;
   }
   void record(const Operation& operation, TransactionProgram::Link link);
-  /// Notes that a step takes so much more than its command's text. False where all of them take too
-  /// much to be carried out together.
+  /// Notes that an action takes so much more than its command's text. False where all of them take
+  /// too much to be carried out as one.
   [[nodiscard]] bool has_room_for(size_t bytes) {
     constexpr size_t kUnpackedMax = size_t{16} << 20;
     unpacked_bytes_ += bytes;
@@ -95,7 +95,7 @@ class Transaction {
     answers_ = std::move(answers);
     next_answer_ = 0;
   }
-  /// Of a script's command: its steps are carried out by `runner` as they are recorded, and their
+  /// Of a script's command: its actions are carried out by `runner` as they are recorded, and their
   /// answers are there at once. Null: it asks the node.
   void run_at_once(StepRunner* runner);
   bool runs_at_once() const { return runner_ != nullptr; }

@@ -20,7 +20,7 @@
 namespace kindred {
 
 /// Stands before an engine and keeps the records of large collections in parts: a head, and a
-/// record an element. Whoever uses it reads whole records all the same, each as it was at one
+/// record an element. Whoever uses it reads full records all the same, each as it was at one
 /// moment. What is put under a change_key() changes such a record, and writes no more than that. Of
 /// a record that is gone the elements go little by little, with later writes. The engine's
 /// capabilities stay.
@@ -57,7 +57,7 @@ class SplitRecords final : public plugins::Engine {
     uint64_t count = 0;
     uint64_t sum = 0;
   };
-  /// Puts a record together. What is taken away meanwhile is kept for it.
+  /// Assembles a record. What is taken away meanwhile is kept for it.
   struct Reader {
     struct Removed {
       uint64_t change = 0;  // which took it away

@@ -13,7 +13,7 @@ using plugins::StatusCode;
 using plugins::WriteBatch;
 
 constexpr size_t kAheadBytes = size_t{1} << 20;  // of elements that are written before their head
-/// A whole record that differs from what is there in more elements begins a new life.
+/// A full record that differs from what is there in more elements begins a new life.
 constexpr size_t kDifferingMax = 32'768;
 /// LMDB looks at all keys together that begin with the same 510 bytes.
 constexpr size_t kKeyBytesMax = 400;

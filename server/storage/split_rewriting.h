@@ -43,13 +43,13 @@ class SplitRecords::Rewriting {
   plugins::Status put_many(const std::string& key, const State& state);
   /// The dots of the elements that the engine has, ascending.
   plugins::Status find_elements(const std::string& key, uint32_t life, std::vector<Dot>* dots);
-  /// A whole record over one that is much the same: what differs is written.
+  /// A full record over one that is much the same: what differs is written.
   void put_difference(const std::string& key, Split split, const std::vector<Dot>& there,
                       const State& state);
-  /// A record that is kept whole, as the batch has left it so far.
+  /// A record that is kept unsplit, as the batch has left it so far.
   plugins::Status get_whole(const std::string& key, std::string* record) const;
   plugins::Status change(const std::string& key, std::string_view bytes);
-  /// It is kept whole: by the version before, or as its key is long.
+  /// It is kept unsplit: by the version before, or as its key is long.
   plugins::Status change_whole(const std::string& key, const std::vector<Dot>& removed,
                                const State& change);
   /// The element of element_key_.

@@ -62,7 +62,7 @@ class WriteGroup {
   size_t size() const { return writes_.size(); }
   const GroupedWrite& operator[](size_t index) const { return writes_[index].write; }
   bool empty() const { return writes_.empty() && ranges.empty(); }
-  /// Makes void the changes of the key that come before a whole record of it. True where there is
+  /// Makes void the changes of the key that come before a full record of it. True where there is
   /// such a record.
   bool give_up_changes(std::string_view stored_key);
   /// The first `count` writes are over: find() passes them by.

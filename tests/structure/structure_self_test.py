@@ -12,6 +12,7 @@ CLEAN = {
     "replication/ring/ring.cc": '#include "replication/ring/ring.h"\n#include <boost/x.hpp>\n',
     "protocol/peer/frame.h": "#pragma once\n#include <xxhash.h>\n"
                              '#include "replication/ring/ring.h"\n',
+    "protocol/peer/frame.cc": 'auto kWhole = "a step";  // put together\nint round, around;\n',
     "plugins/api/engine.h": "#pragma once\n#include <dlfcn.h>\n",
     "plugins/rocksdb/a.cc": '#include <rocksdb/db.h>\n#include "plugins/api/engine.h"\n',
     "server/io/loop.h": '#pragma once\n#include <uv.h>\n#include "plugins/api/engine.h"\n',
@@ -57,6 +58,10 @@ BREACHES = [
     ("file_length", {"server/long.cc": "\n" * 601}),
     ("file_length", {"kindred": "#!/bin/sh\n" + "\n" * 601}),
     ("machine_paths", {"conf/a.conf": "dir /home/somebody/data\n"}),
+    ("one_meaning", {"replication/ring/a.cc": "int next_round_us = 1'000;\n"}),
+    ("one_meaning", {"replication/ring/a.cc": "constexpr int kStampStep = 64;\n"}),
+    ("one_meaning", {"protocol/peer/a.cc": "bool whole_state;\n"}),
+    ("one_meaning", {"server/io/a.cc": "void run_together();\n"}),
     ("pragma_once", {"server/a.h": "// A comment.\n#include <vector>\n"}),
     ("retired_words", {"server/a.cc": "int master_count;\n"}),
     ("retired_words", {"docs/commands/a.md": "The slave answers.\n"}),

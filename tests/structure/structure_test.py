@@ -9,13 +9,14 @@ import floors
 import links
 import packages
 import rules
+import words
 from tree import Tree
 
 RULES = (
     arrows.include_arrows, draw_rooms.rooms_are_drawn, floors.rooms_have_floors, links.index_is_whole, links.page_links,
     packages.package_list, rules.clockless_decisions,
     rules.file_length, rules.machine_paths, rules.pragma_once, rules.retired_words,
-    rules.sleeping_tests, rules.top_level, rules.unfinished,
+    rules.sleeping_tests, rules.top_level, rules.unfinished, words.one_meaning,
 )
 
 
