@@ -325,9 +325,23 @@ bool ScriptRun::give_up(std::string_view text) {
   return true;
 }
 
+/// An EXEC that has begun runs to its end, whatever becomes of its client or node. Only a script
+/// that SCRIPT KILL could end by now is given up, so that an endless one keeps no node from
+/// stopping.
+bool ScriptRun::is_needed_by_exec(Call& call) const {
+  return (is_of_queue_ || session_.transaction().running()) && !is_slow(call);
+}
+
+bool ScriptRun::is_slow(Call& call) const {
+  return call.service().mono_us() - began_us_ >= uint64_t{hub_.settings().busy_script_ms} * 1000;
+}
+
 /// Whether nobody waits for it any more. Who sends a script and leaves has it done nevertheless, if
 /// it doesn't take long.
 bool ScriptRun::is_abandoned(Call& call) {
+  if (is_needed_by_exec(call)) {
+    return false;
+  }
   if (session_.killed() || !(session_.is_closed() || session_.is_ending())) {
     return session_.killed();
   }
@@ -345,7 +359,7 @@ void ScriptRun::end_if_unwanted(Call& call) {
   } else if (call.service().mono_us() - began_us_ > kFarewellUs) {
     computes_long_ = true;
     session_.read_on();
-    if (hub_.is_stopping()) {
+    if (hub_.is_stopping() && !is_needed_by_exec(call)) {
       place_->runner->abort("the node is stopping");
     }
   }
@@ -353,9 +367,7 @@ void ScriptRun::end_if_unwanted(Call& call) {
 
 /// One that only reads may be dropped with its client, and is in nobody's way.
 void ScriptRun::turn_busy_if_slow(Call& call) {
-  const bool is_slow =
-      call.service().mono_us() - began_us_ >= uint64_t{hub_.settings().busy_script_ms} * 1000;
-  if (is_slow && !is_busy_ && !runs_apart_ && keys_.size() > 0 && !is_ro_command_) {
+  if (is_slow(call) && !is_busy_ && !runs_apart_ && keys_.size() > 0 && !is_ro_command_) {
     is_busy_ = true;
     const WorkerScripts::Busy busy{session_.info().id, keys_.first_key().database,
                                    keys_.first_key().partition, is_function(), sequence_};

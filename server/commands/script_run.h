@@ -94,6 +94,8 @@ class ScriptRun final : public Task, private RunningScript {
   bool publish_later(Call& call, const CommandSpec& spec);
   void take_count(Call& call, uint64_t receivers);
   bool give_up(std::string_view text);
+  bool is_needed_by_exec(Call& call) const;
+  bool is_slow(Call& call) const;
   bool is_abandoned(Call& call);
   void end_if_unwanted(Call& call);
   void turn_busy_if_slow(Call& call);

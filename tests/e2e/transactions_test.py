@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 import unittest
 
 import redis
@@ -162,3 +163,54 @@ class TransactionsTest(unittest.TestCase):
             self.check_whole("stopped")
         finally:
             self.cluster.start()
+
+
+class ScriptsInQueuesTest(unittest.TestCase):
+    """Each of a queue over several partitions, and of one on a single partition, which runs on a draft."""
+
+    # ARGV: what it tells the log once it runs, and how far it counts.
+    SCRIPT = ("redis.call('SET', KEYS[1], 1) redis.log(redis.LOG_WARNING, ARGV[1]) "
+              "for i = 1, tonumber(ARGV[2]) do end")
+    ENDLESS = 10**15
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(3, {"workers": 1, "request-timeout-ms": 10000, "busy-reply-threshold": 600_000})
+        cls.addClassCleanup(cls.cluster.destroy)
+        cls.cluster.start()
+        cls.node = cls.cluster.nodes[0]
+        cls.other = redis.Redis(port=cls.cluster.ports[1])
+        began, count = time.monotonic(), 20_000_000
+        cls.other.eval(cls.SCRIPT, 1, "measure", "measuring", count)
+        cls.count_a_second = int(count / (time.monotonic() - began))
+
+    def begin(self, prefix, count):
+        """The keys of a queue whose script runs now."""
+        keys = [prefix + name for name in ("a", "b", "script", "c")]
+        connection = self.enterContext(socket.create_connection(("127.0.0.1", self.node.port)))
+        connection.sendall(encoded([["MULTI"], ["SET", keys[0], "1"], ["SET", keys[1], "1"],
+                                    ["EVAL", self.SCRIPT, "1", keys[2], f"{prefix} runs", str(count)],
+                                    ["SET", keys[3], "1"], ["EXEC"]]))
+        self.node.wait_for_log(f"{prefix} runs", 30)
+        return keys
+
+    def test_its_connection_is_ended_during_a_script(self):
+        for prefix in ("ended:", "{ended}"):
+            with self.subTest(prefix):
+                keys = self.begin(prefix, self.count_a_second // 2)
+                redis.Redis(port=self.node.port).execute_command("CLIENT", "KILL", "TYPE", "normal")
+                wait_until(lambda: self.other.exists(*keys) == len(keys), 20, "all is written")
+
+    def test_its_node_is_told_to_stop_during_a_script(self):
+        self.addCleanup(self.cluster.start)
+        queues = [self.begin(prefix, self.count_a_second * 3 // 2) for prefix in ("stopped:", "{stopped}")]
+        self.assertEqual(self.node.stop(), 0)
+        self.assertEqual([self.other.mget(keys) for keys in queues], [[b"1"] * 4] * 2)
+
+    def test_an_endless_script_keeps_no_node_from_stopping(self):
+        self.addCleanup(self.cluster.start)
+        redis.Redis(port=self.node.port).config_set("busy-reply-threshold", 1500)
+        apart, as_one = (self.begin(prefix, self.ENDLESS) for prefix in ("endless:", "{endless}"))
+        self.assertEqual(self.node.stop(), 0)
+        self.assertEqual(self.other.mget(apart), [b"1", b"1", None, b"1"])
+        self.assertEqual(self.other.mget(as_one), [None] * 4)
