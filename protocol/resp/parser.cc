@@ -23,7 +23,6 @@ constexpr int64_t kUnauthenticatedBulkBytes = int64_t{16} * 1024;
 constexpr size_t kUnauthenticatedRequestBytes = size_t{256} * 1024;
 constexpr std::ptrdiff_t kShortHeaderWindow = 12;
 constexpr size_t kRetainedArgs = 1024;
-constexpr std::string_view kTooLongRequest = "request longer than the query buffer limit";
 
 // The first words of an HTTP request that a browser can be tricked into sending.
 bool is_cross_protocol(std::string_view name) {
@@ -235,7 +234,7 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
 
 ParseStatus RequestParser::finish_request(Request& request) {
   if (exceeds_request_limit(pos_ - begin_)) {
-    return close_silently(kTooLongRequest);
+    return close_too_long();
   }
   if (is_cross_protocol(args_.front())) {
     return close_silently("possible cross protocol attack (HTTP)");
@@ -252,14 +251,14 @@ ParseStatus RequestParser::finish_request(Request& request) {
 // What ends a request that is over-long anyway must not depend on how much of it arrived at once.
 [[gnu::noinline]] ParseStatus RequestParser::refuse() {
   if (exceeds_request_limit(pos_ + scanned_ - begin_)) {
-    return close_silently(kTooLongRequest);
+    return close_too_long();
   }
   return failure_;
 }
 
 ParseStatus RequestParser::wait_for_more() {
   if (exceeds_request_limit(end_ - begin_)) {
-    return close_silently(kTooLongRequest);
+    return close_too_long();
   }
   return ParseStatus::kNeedMore;
 }
@@ -275,6 +274,17 @@ ParseStatus RequestParser::wait_for_more() {
   error_text_ = reason;
   failure_ = ParseStatus::kCloseSilently;
   return failure_;
+}
+
+// Names the lower limit, which is the one that it met first however its bytes were cut.
+[[gnu::noinline]] ParseStatus RequestParser::close_too_long() {
+  const bool is_of_stranger =
+      !authenticated_ && kUnauthenticatedRequestBytes < limits_.query_buffer_limit;
+  return close_silently(is_of_stranger
+                            ? "a request is too long; a client that has not logged in may send " +
+                                  std::to_string(kUnauthenticatedRequestBytes) + " bytes"
+                            : "a request is too long; client-query-buffer-limit is " +
+                                  std::to_string(limits_.query_buffer_limit));
 }
 
 [[gnu::noinline]] RequestParser::Step RequestParser::parse_inline() {
@@ -381,6 +391,7 @@ RequestParser::Step RequestParser::parse_multibulk_length() {
   }
   // The comparison also refuses what could not be read, whatever the limit.
   if (length < 0 || length > limits_.proto_max_bulk_len || length == INT64_MAX) {
+    refused_bulk_length_ = length > 0 && length != INT64_MAX ? length : 0;
     return fail("invalid bulk length");
   }
   if (!authenticated_ && length > kUnauthenticatedBulkBytes) {

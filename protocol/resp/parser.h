@@ -67,6 +67,9 @@ class RequestParser {
   // "ERR Protocol error: ..." after kError, a reason after kCloseSilently. Lives as long as the
   // parser.
   std::string_view error_text() const { return error_text_; }
+  // After kError: the length of a bulk that was refused as it is above proto_max_bulk_len, which
+  // Redis's words for it don't tell. Else 0.
+  int64_t refused_bulk_length() const { return refused_bulk_length_; }
 
   // Until a client has authenticated (where that is required) it may send 10 arguments of 16 KiB a
   // request. True from the start.
@@ -94,6 +97,7 @@ class RequestParser {
   Step find_header_end(size_t& length);
   Step fail(std::string_view text);
   ParseStatus close_silently(std::string_view reason);
+  ParseStatus close_too_long();
   ParseStatus finish_request(Request& request);
   ParseStatus refuse();
   ParseStatus wait_for_more();
@@ -123,6 +127,7 @@ class RequestParser {
   bool authenticated_ = true;
   ParseStatus failure_ = ParseStatus::kRequest;  // kError or kCloseSilently once it failed
   std::string error_text_;
+  int64_t refused_bulk_length_ = 0;
 };
 
 }  // namespace kindred

@@ -104,6 +104,7 @@ std::string print_choice(const Config& config) {
   return "";
 }
 
+std::string set_bulk_limit(Config& config, Words words);
 std::string set_output_limits(Config& config, Words words);
 std::string print_output_limits(const Config& config);
 std::string set_client_memory(Config& config, Words words);

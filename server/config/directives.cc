@@ -305,8 +305,8 @@ constexpr Directive kDirectives[] = {
      set_number<&Config::workers, 0, 64>, print_number<&Config::workers>},
     {"maxclients", "NUMBER", "10000", kRuntime, kOnce, "Client connections at a time.",
      set_number<&Config::maxclients, 1, 1'000'000>, print_number<&Config::maxclients>},
-    {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce, "Longest value or argument.",
-     set_size<&Config::proto_max_bulk_len_bytes, 1 << 20>, print_number<&Config::proto_max_bulk_len_bytes>},
+    {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce, "Longest value or argument; 1022mb at most.",
+     set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>},
     {"client-query-buffer-limit", "SIZE", "1gb", kRuntime, kOnce,
      "Bytes of one request that a client may have sent unfinished, and of commands that may wait because it reads no "
      "replies.",

@@ -2,6 +2,7 @@
 #include <optional>
 
 #include "protocol/command/keyspace_events.h"
+#include "replication/ports/large_ports.h"
 #include "server/config/directive_setters.h"
 
 namespace kindred::directive_setters {
@@ -24,6 +25,17 @@ std::string limit_text(const OutputLimitDirective& limit) {
 }
 
 }  // namespace
+
+std::string set_bulk_limit(Config& config, Words words) {
+  constexpr uint64_t kMebibyte = 1 << 20;
+  constexpr uint64_t kValueBytesMax = kRecordBytesMax - kMebibyte;  // room for key and context
+  if (words.size() == 1 && parse_memory_size(words[0]).value_or(0) > kValueBytesMax) {
+    return must_be("at most " + std::to_string(kValueBytesMax / kMebibyte) +
+                       "mb, as no longer value can be stored",
+                   words);
+  }
+  return set_size<&Config::proto_max_bulk_len_bytes, kMebibyte>(config, words);
+}
 
 /// Classes that are not named stay as they are.
 std::string set_output_limits(Config& config, Words words) {

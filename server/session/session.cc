@@ -259,15 +259,6 @@ void Session::add_to_batch(std::span<const std::string_view> args) {
   }
 }
 
-[[gnu::noinline]] void Session::refuse_protocol(ParseStatus status) {
-  ++hub_.stats().protocol_errors;
-  const std::string reason(parser_.error_text());
-  if (status == ParseStatus::kError) {
-    reject(nullptr, reason);
-  }
-  start_close(reason);
-}
-
 bool Session::has_room() const {
   const SessionSettings& settings = hub_.settings();
   const bool is_little_unread =

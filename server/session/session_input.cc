@@ -34,6 +34,20 @@ void Session::end_input() {
   process();
 }
 
+[[gnu::noinline]] void Session::refuse_protocol(ParseStatus status) {
+  ++hub_.stats().protocol_errors;
+  std::string reason(parser_.error_text());
+  if (status == ParseStatus::kError) {
+    reject(nullptr, reason);
+  }
+  // The client gets Redis's words and no more; the log is told what to change.
+  if (const int64_t length = parser_.refused_bulk_length(); length != 0) {
+    reason += ": an argument of " + std::to_string(length) + " bytes; proto-max-bulk-len is " +
+              std::to_string(hub_.settings().value_bytes_max());
+  }
+  start_close(described() + ": " + reason);
+}
+
 /// True after many requests: the rest waits until the other clients have been looked at.
 bool Session::has_had_its_turn() {
   const bool has_more = buffered_input_bytes() > 0 || transaction_.running();

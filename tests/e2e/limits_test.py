@@ -61,6 +61,11 @@ class LimitsTest(unittest.TestCase):
     def clients(self):
         return self.client.info("clients")["connected_clients"]
 
+    def check_closed_for(self, reason):
+        node = self.cluster.nodes[0]
+        node.wait_for_log(reason, 20)
+        self.assertRegex(node.log(), r"Client closed: 127.0.0.1:\d+ \(id \d+, user default\): .*" + reason)
+
     def test_one_client_too_many_is_told_so(self):
         wait_until(lambda: self.clients() == 1, 20, "others are gone")
         self.set("maxclients", 3)
@@ -81,6 +86,7 @@ class LimitsTest(unittest.TestCase):
                 sender.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$10000000\r\n" + b"x" * (8 << 20))
             self.assertEqual(answer_and_end(sender), b"")
         self.assertIsNone(self.client.get("k"))
+        self.check_closed_for("a request is too long; client-query-buffer-limit is 1048576")
 
     def test_values_that_are_too_long_are_refused_by_their_declared_length(self):
         self.set("proto-max-bulk-len", "1mb")
@@ -88,6 +94,12 @@ class LimitsTest(unittest.TestCase):
             sender.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000000\r\n")
             self.assertEqual(answer_and_end(sender),
                              b"-ERR Protocol error: invalid bulk length\r\n")
+        self.check_closed_for("an argument of 2000000 bytes; proto-max-bulk-len is 1048576")
+
+    def test_a_limit_on_values_that_no_record_could_hold_is_refused(self):
+        self.set("proto-max-bulk-len", "1022mb")
+        with self.assertRaisesRegex(redis.ResponseError, "proto-max-bulk-len.*at most 1022mb"):
+            self.client.config_set("proto-max-bulk-len", "1023mb")
 
     def test_inline_requests_are_short(self):
         with connect(self.port) as sender:

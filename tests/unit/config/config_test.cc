@@ -105,6 +105,8 @@ TEST(ConfigText, EveryKindOfValueIsChecked) {
       {"proto-max-bulk-len 12x",
        "must be a memory size such as 512mb, at least 1048576, not '12x'"},
       {"proto-max-bulk-len 1k", "must be a memory size such as 512mb, at least 1048576, not '1k'"},
+      {"proto-max-bulk-len 4gb",
+       "must be at most 1022mb, as no longer value can be stored, not '4gb'"},
       {"client-output-buffer-limit other 0 0 0",
        "must be CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS, CLASS being normal, pubsub or replica, and "
        "more of the kind, not 'other 0 0 0'"},

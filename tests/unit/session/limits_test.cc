@@ -123,6 +123,23 @@ TEST_F(LimitsTest, CommandsThatWaitAreBounded) {
               HasSubstr("client-query-buffer-limit is 3145728"));
 }
 
+TEST_F(LimitsTest, TheLogIsToldWhichLimitARequestWasOver) {
+  const auto reason_after = [this](const std::string& bytes) {
+    Session& session = worker_.connect();
+    send_ahead(session, bytes);
+    return std::string(session.close_reason());
+  };
+  EXPECT_EQ(reason_after("*1\r\n$536870913\r\n"),
+            "127.0.0.1:50000 (id 2, user default): ERR Protocol error: invalid bulk length: an "
+            "argument of 536870913 bytes; proto-max-bulk-len is 536870912");
+  for (const char* malformed : {"*1\r\n$-1\r\n", "*1\r\n$x\r\n"}) {
+    EXPECT_THAT(reason_after(malformed), testing::EndsWith("invalid bulk length"));
+  }
+  worker_.settings().request_limits.query_buffer_limit = 100;
+  EXPECT_THAT(reason_after(request({"ECHO", std::string(100, 'x')})),
+              HasSubstr("user default): a request is too long; client-query-buffer-limit is 100"));
+}
+
 TEST_F(LimitsTest, ALimitOfTheOperatorsEndsWhoLeavesMoreUnread) {
   worker_.settings().output_limit = {3 << 20, 0, 0};
   talk(session_, request({"SET", "k", std::string(100'000, 'v')}));
