@@ -10,7 +10,8 @@ namespace kindred {
 
 namespace {
 
-constexpr uint32_t kLongestDelay = 10;  // times the delay of the first wrong password
+/// In a row. The delay grows no further, and who has not logged in is let go.
+constexpr uint32_t kWrongPasswordsMax = 10;
 
 std::string denied_text(Denial denial, const CommandSpec& spec) {
   switch (denial) {
@@ -181,9 +182,15 @@ void Session::note_wrong_password() {
   if (hub_.settings().login_delay_ms == 0) {
     return;
   }
-  wrong_passwords_ = static_cast<uint8_t>(std::min<uint32_t>(wrong_passwords_ + 1U, kLongestDelay));
+  wrong_passwords_ =
+      static_cast<uint8_t>(std::min<uint32_t>(wrong_passwords_ + 1U, kWrongPasswordsMax));
   is_held_ = true;
   hub_.note_held(*this, uint64_t{hub_.settings().login_delay_ms} * wrong_passwords_);
+  // Nothing is read or sent during a hold, so it would never show that the client has gone.
+  if (wrong_passwords_ == kWrongPasswordsMax && login_needed()) {
+    start_close(described() + ": " + std::to_string(kWrongPasswordsMax) +
+                " wrong passwords in a row");
+  }
 }
 
 void Session::release_hold() {

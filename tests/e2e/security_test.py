@@ -46,6 +46,14 @@ class UsersTest(unittest.TestCase):
         self.assertIn("WRONGPASS", redis_cli(port, "AUTH", "wrong"))
         self.assertGreater(time.monotonic() - began, 0.1)
 
+    def test_a_stranger_that_leaves_many_wrong_passwords_behind_is_let_go(self):
+        node = self.cluster({"requirepass": "secret"}).nodes[0]
+        with socket.create_connection(("127.0.0.1", node.port)) as stranger:
+            stranger.sendall(b"AUTH x\r\n" * 1000)
+        client = redis.Redis(port=node.port, password="secret")
+        wait_until(lambda: client.execute_command("ACL", "LOG"), 20, "its first one was refused")
+        wait_until(lambda: client.info("clients")["connected_clients"] == 1, 20, "it is gone")
+
     def test_users_of_an_acl_file_are_loaded_changed_and_saved(self):
         self.acl_file.write_text("user default on >operator ~* &* +@all\n"
                                  "user app on >secret ~app:* +@all -@dangerous\n")

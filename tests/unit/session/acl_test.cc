@@ -473,5 +473,21 @@ TEST_F(AclTest, AWrongPasswordHoldsTheConnectionBackForLongerEachTime) {
   EXPECT_THAT(sent(session), HasSubstr("\r\n+OK\r\n"));
 }
 
+TEST_F(AclTest, AStrangerIsLetGoAfterTenWrongPasswords) {
+  worker_.settings().login_delay_ms = 100;
+  worker_.set_password("secret");
+  Session& session = worker_.connect();
+  for (int attempt = 1; attempt <= 10; ++attempt) {
+    receive(session, line("AUTH wrong"));
+    EXPECT_FALSE(session.wants_close()) << "the last one is answered late, too";
+    worker_.service().set_now_ms(worker_.service().mono_ms() + 1000);
+    worker_.hub().end_holds();
+    worker_.hub().resume();
+    EXPECT_THAT(sent(session), StartsWith("-WRONGPASS"));
+    EXPECT_EQ(session.wants_close(), attempt == 10);
+  }
+  EXPECT_THAT(std::string(session.close_reason()), HasSubstr("10 wrong passwords in a row"));
+}
+
 }  // namespace
 }  // namespace kindred
