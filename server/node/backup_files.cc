@@ -92,7 +92,7 @@ std::string write_backup(const std::string& target, const std::string& engine,
   if (error.empty()) {
     error = replace_file(aside + "/" + kLibrariesFile, libraries);
   }
-  if (error.empty()) {
+  if (error.empty() && !scripts.empty()) {  // an empty file would be taken for a damaged one
     error = replace_file(aside + "/" + kScriptsFile, scripts);
   }
   if (error.empty()) {

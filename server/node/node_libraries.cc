@@ -57,7 +57,8 @@ void Node::load_libraries() {
   LibraryNews news;
   if (!decode_libraries_file(*file, &news)) {
     log_.warning("'" + directory_->path_of(kLibrariesFile) +
-                 "' is damaged: functions come from other nodes, if there are any");
+                 "' is damaged: functions come from other nodes; where there are none, load the "
+                 "libraries again, which writes the file anew, or put back that of a backup");
     return;
   }
   libraries_->hear(news);

@@ -45,12 +45,19 @@ void Node::load_scripts() {
   if (!error.empty()) {
     log_.warning("Scripts are not loaded: " + error);
   }
+  const auto tell = [this](const std::string& flaw) {
+    log_.warning("'" + directory_->path_of(kScriptsFile) + "' " + flaw +
+                 ": what SCRIPT LOAD brought comes from other nodes; where there are none, load "
+                 "the scripts again, which writes the file anew, or put back that of a backup");
+  };
+  if (file && file->empty()) {
+    tell("is empty");  // no node writes it so
+  }
   std::string_view rest = file ? std::string_view(*file) : std::string_view();
   while (!rest.empty()) {
     ScriptStore::Known script = next_script(&rest);
     if (script == nullptr || !scripts_->add(std::move(script), true)) {
-      log_.warning("'" + directory_->path_of(kScriptsFile) + "' is damaged from byte " +
-                   std::to_string(file->size() - rest.size()) + " on: not all scripts are loaded");
+      tell("is damaged from byte " + std::to_string(file->size() - rest.size()) + " on");
       return;
     }
   }
@@ -70,7 +77,12 @@ void Node::save_scripts() {
     return;  // the node stops
   }
   background_->post([this] {
-    const std::string error = directory_->write(kScriptsFile, scripts_file());
+    const std::string file = scripts_file();
+    if (file.empty()) {  // flushed meanwhile; an empty file would be taken for a damaged one
+      static_cast<void>(directory_->remove(kScriptsFile));
+      return;
+    }
+    const std::string error = directory_->write(kScriptsFile, file);
     if (!error.empty()) {
       log_.warning("Scripts are not saved: " + error);
     }

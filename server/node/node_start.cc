@@ -2,6 +2,7 @@
 // next start must know of this run.
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -22,6 +23,18 @@ namespace {
 
 /// Of keys and records as this program stores them in an engine.
 constexpr uint32_t kHostLayout = 1;
+
+/// What to do with the files that a salvage has put aside.
+std::string advice_on_damaged_files(const ClusterDocument* document) {
+  const bool all_have_copies = document != nullptr && document->ring.copies() > 1 &&
+                               std::ranges::count(document->keyspaces, 1, &Keyspace::copies) == 0;
+  return all_have_copies
+             ? "they may be deleted once this node's copies are filled from the other members' "
+               "(filling_copies of INFO is 0)"
+             : "keep them, as they are the only copy of keys that no other node holds; what could "
+               "not be read of those is missing until a backup is restored (see \"Damaged\" in "
+               "docs/disks.md)";
+}
 
 }  // namespace
 
@@ -157,7 +170,7 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
                    std::to_string(salvage.ranges_lost) +
                    " ranges could not be read. The damaged "
                    "files are in '" +
-                   salvage.aside + "' and may be deleted");
+                   salvage.aside + "': " + advice_on_damaged_files(loaded_record_.document.get()));
       opened = registry_.open(name, options);
     }
   }

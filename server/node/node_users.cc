@@ -57,6 +57,12 @@ std::string Node::load_acl_file(Users* users) {
   const std::string& path = config_->aclfile;
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
+  // Taken as it is, a file that lost its text would let everybody in.
+  if (stream && stream.peek() == std::ifstream::traits_type::eof() && !stream.bad()) {
+    return "Error loading ACLs, '" + path +
+           "' is empty: put its users back; where everybody may do everything, write 'user default "
+           "on nopass ~* &* +@all' into it";
+  }
   if (!stream || !(text << stream.rdbuf())) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
   }

@@ -284,6 +284,32 @@ class SmallFilesTest(DisksTest):
                     node.start()
                     node.wait_ready()
 
+    def test_scripts_and_functions_that_are_emptied_or_cut_are_told_with_advice(self):
+        node, = self.make(1)
+        self.cluster.start()
+        client_of(node).script_load("return 1")
+        client_of(node).function_load("#!lua name=one\nredis.register_function('one', function() return 1 end)")
+        paths = [node.data / name for name in ("scripts", "functions")]
+        wait_until(lambda: all(path.exists() for path in paths), 20, "both are saved")
+        for kept_bytes in (20, 0):
+            self.assertEqual(node.stop(), 0)
+            for path in paths:
+                path.write_bytes(path.read_bytes()[:kept_bytes])
+            self.cluster.start()
+            for path in paths:
+                with self.subTest(file=path.name, kept_bytes=kept_bytes):
+                    self.assertRegex(node.log(), f"{path.name}' is (empty|damaged).*load the .* again")
+
+    def test_a_lone_node_says_to_keep_its_damaged_files(self):
+        node, = self.make(1)
+        self.cluster.start()
+        self.assertTrue(sets(node, "k", "v"))
+        self.assertEqual(node.stop(), 0)
+        (node.data / "data-rocksdb" / "CURRENT").write_bytes(b"damaged")
+        self.cluster.start()
+        self.assertIn("keep them, as they are the only copy", node.log())
+        self.assertNotIn("may be deleted", node.log())
+
 
 class PowerLossTest(DisksTest):
     def write_and_lose_power(self, node_count, durability, writes, then=None):
@@ -390,6 +416,7 @@ class DamageTest(DisksTest):
         victim.start()
         victim.wait_ready()
         self.assertIn("Damaged files", victim.log())
+        self.assertIn("may be deleted once this node's copies are filled", victim.log())
         self.wait_equal(victim, wanted, 60)
 
     def test_a_copy_that_lost_a_record_fills_though_the_node_record_does_not_say_so(self):

@@ -85,7 +85,8 @@ class UsersTest(unittest.TestCase):
         self.assertNotIn("operator", cluster.nodes[0].log())
 
     def test_an_acl_file_that_is_wrong_or_missing_stops_the_start(self):
-        for text, told in (("user app on +nocmd\n", "users.acl:1"), (None, "opening file")):
+        for text, told in (("user app on +nocmd\n", "users.acl:1"), ("", "is empty: put its users back"),
+                           (None, "opening file")):
             if text is None:
                 self.acl_file.unlink()
             else:
