@@ -11,8 +11,9 @@
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
 #include "server/commands/read.h"
+#include "server/commands/stages.h"
 
-// MEMORY but for USAGE. The process's memory is the node's.
+// MEMORY. The process's memory is the node's.
 
 namespace kindred {
 
@@ -82,6 +83,7 @@ class MemoryStats final : public Task {
 /// What a key takes beside its bytes and its values, about: record and index of one copy.
 constexpr size_t kKeyOverheadBytes = 64;
 
+/// Of a whole state, or of one string whose length was asked for.
 void tell_memory(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -94,8 +96,38 @@ void tell_memory(Call& call, Outcome& outcome) {
   for (const Sibling& sibling : outcome.state.siblings) {
     bytes += sizeof(Sibling) + sibling.value.size();
   }
-  call.reply().integer(static_cast<int64_t>(bytes));
+  call.reply().integer(static_cast<int64_t>(bytes) + (outcome.is_answered ? outcome.integer : 0));
 }
+
+/// A string's length is told by a node that holds it. Only siblings and elements are fetched.
+class MemoryUsage final : public Stages {
+ private:
+  void begin(Call& call) override {
+    question_ = encode_question({.what = StringQuestion::What::kLength});
+    Operation length = operation(call, OpKind::kRead, 2);
+    length.flags = op_flag::kWantAnswer;
+    length.value = Value::borrowed(question_);
+    ask_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {
+      Outcome& outcome = outcomes.front();
+      if (outcome.code == OutcomeCode::kWrongType ||
+          (outcome.is_answered && outcome.state.siblings.size() > 1)) {
+        fetch(answered);
+      } else {
+        tell_memory(answered, outcome);
+      }
+    });
+  }
+
+  void fetch(Call& call) {
+    Operation whole = operation(call, OpKind::kRead, 2);
+    whole.flags = op_flag::kWantState;
+    ask_one(call, whole, [](Call& answered, std::vector<Outcome>& outcomes) {
+      tell_memory(answered, outcomes.front());
+    });
+  }
+
+  std::string question_;
+};
 
 void run_memory_stats(Call& call) {
   call.start(std::make_unique<MemoryStats>());
@@ -138,9 +170,15 @@ void run_memory_usage(Call& call) {
     }
   }
   call.slot().key = call.arg(2);
-  Operation operation = call.operation(OpKind::kRead, 2);
-  operation.flags = op_flag::kWantState;  // all elements of a collection
-  call.submit(operation, tell_memory);
+  const Transaction& transaction = call.session().transaction();
+  if (transaction.recording() || transaction.runs_at_once() || transaction.has_answer()) {
+    // Of a script, or a queue that runs as one: a step can't depend on the answer of another.
+    Operation operation = call.operation(OpKind::kRead, 2);
+    operation.flags = op_flag::kWantState;
+    call.submit(operation, tell_memory);
+  } else if (!call.must_wait(OpKind::kRead, 2, call.arg_count())) {
+    call.start(std::make_unique<MemoryUsage>());
+  }
 }
 
 constexpr CommandSpec kMemorySubcommands[] = {

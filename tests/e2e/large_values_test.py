@@ -1,5 +1,6 @@
 """Values of many megabytes, by real nodes: stored while a member hangs, and nobody else notices."""
 
+import contextlib
 import threading
 import unittest
 
@@ -121,6 +122,32 @@ class EveryWayTest(unittest.TestCase):
             for one in keys:
                 pipeline.get(one)
             self.assertTrue(pipeline.execute() == [True, values, *values])
+
+    def test_one_is_measured_where_it_lies(self):
+        self.start(4)
+        self.clients[0].execute_command("DPUT", "k", "", self.value(0), "W", 3)
+
+        def received(client):
+            return client.info("stats")["total_net_repl_input_bytes"]
+
+        def has_copy(client):
+            with contextlib.suppress(redis.ResponseError):
+                return client.execute_command("DGET", "k", "LOCAL")
+
+        [client] = [client for client in self.clients if not has_copy(client)]
+        before = received(client)
+        self.assertEqual(client.strlen("k"), self.BYTES)
+        usage = client.memory_usage("k")
+        self.assertLess(received(client) - before, self.BYTES // 2)
+        self.assertAlmostEqual(usage, self.BYTES, delta=1000)
+        self.assertEqual(client.pipeline().memory_usage("k").strlen("k").execute(), [usage, self.BYTES])
+
+        client.execute_command("DPUT", "k", "", self.value(0))
+        self.assertAlmostEqual(client.memory_usage("k"), 2 * self.BYTES, delta=1000, msg="of siblings")
+        pipeline = client.pipeline(transaction=False).hset("h", mapping={"a": "x" * 5000, "b": "y" * 5000})
+        _, of_hash, _, of_none = pipeline.memory_usage("h").delete("h").memory_usage("h").execute()
+        self.assertAlmostEqual(of_hash, 10_000, delta=1000)
+        self.assertIsNone(of_none)
 
     def test_nothing_of_a_pipeline_passes_one(self):
         self.start(5)
