@@ -25,7 +25,7 @@ struct OutputLimitDirective {
 
 /// client-output-buffer-limit. A node has no clients of the class 'replica': its limit is shown.
 struct OutputLimits {
-  OutputLimitDirective normal;
+  OutputLimitDirective normal{2ULL << 30, 0, 0};
   OutputLimitDirective replica{256ULL << 20, 64ULL << 20, 60};
   OutputLimitDirective pubsub{32ULL << 20, 8ULL << 20, 60};
 };

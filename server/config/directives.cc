@@ -312,11 +312,11 @@ constexpr Directive kDirectives[] = {
      "replies.",
      set_size<&Config::client_query_buffer_limit_bytes, 1 << 20>, print_number<&Config::client_query_buffer_limit_bytes>},
     {"client-output-buffer-limit", "CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS ...",
-     "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", kRuntime, kOnce,
+     "normal 2147483648 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", kRuntime, kOnce,
      "Bytes of replies that a client may leave unread: it is let go at once above the hard size, and when it has been "
      "above the soft size for so long; 0: no limit. Of clients that listen (pubsub) and of the others (normal); "
-     "`replica`, or `slave`, has no effect. Without a limit of class normal a client's commands wait while it leaves more "
-     "unread than it has sent ahead.",
+     "`replica`, or `slave`, has no effect. Unless class normal has a soft size, or a hard one below 1gb, a client's "
+     "commands wait while it leaves more unread than it has sent ahead.",
      set_output_limits, print_output_limits},
     {"maxmemory-clients", "SIZE|PERCENT%", "25%", kRuntime, kOnce,
      "What the buffers of all clients may take together: commands that wait, unread replies, queues of MULTI. Above it "

@@ -13,6 +13,9 @@ namespace {
 constexpr uint64_t kFarewellMs = 60'000;
 /// Buffers that are given back once they are empty: others are soon used again.
 constexpr size_t kLargeBytes = 64 * 1024;
+/// A hard limit from here on, as the default is, is a last resort: below it commands still wait for
+/// a slow reader, which costs far less memory than their replies would.
+constexpr size_t kLastResortBytes = size_t{1} << 30;
 
 std::string limit_text(const OutputLimit& limit) {
   return std::to_string(limit.hard_bytes) + " " + std::to_string(limit.soft_bytes) + " " +
@@ -36,15 +39,18 @@ bool Session::output_is_full() const {
     return false;
   }
   const OutputLimit& limit = settings.output_limit;
-  const bool is_bounded = (limit.hard_bytes != 0 || limit.soft_bytes != 0) && !listens();
-  return !is_bounded;
+  const bool is_tight =
+      limit.soft_bytes != 0 || (limit.hard_bytes != 0 && limit.hard_bytes < kLastResortBytes);
+  return !is_tight || listens();
 }
 
 void Session::check_output_limit() {
-  const SessionSettings& settings = hub_.settings();
-  const bool is_unlimited = settings.output_limit.hard_bytes == 0 &&
-                            settings.output_limit.soft_bytes == 0 && over_soft_since_ms_ == 0;
-  if (is_unlimited && authenticated_ && !monitors_ && listened_ == nullptr) {
+  const OutputLimit& limit = hub_.settings().output_limit;
+  // No less than is unread, and quicker to tell. A limit of 0 wraps round to the largest number.
+  const size_t held = writer_.size() + large_replies_.held_bytes() + early_bytes_;
+  const bool is_within =
+      held <= limit.hard_bytes - 1 && (limit.soft_bytes | over_soft_since_ms_) == 0;
+  if (is_within && authenticated_ && !monitors_ && listened_ == nullptr) {
     return;  // as nearly always, and asked for each reply
   }
   enforce_output_limit();

@@ -12,7 +12,7 @@ from harness.memory import resident_bytes
 from harness.wait import wait_until
 
 BURST = 600
-PIPELINE = 600_000
+PIPELINE = 1_000_000
 ESTABLISHED, NO_TIMER, KEEPALIVE_TIMER = "01", "00", "02"
 
 
@@ -148,11 +148,15 @@ class LimitsTest(unittest.TestCase):
             wait_until(lambda: self.client.info("memory")["mem_clients_normal"] < 1 << 20, 20,
                        "the memory is given back")
 
+    def test_unread_replies_have_a_limit_by_default(self):
+        [limits] = self.client.config_get("client-output-buffer-limit").values()
+        self.assertEqual(limits.split()[:4], ["normal", str(2 << 30), "0", "0"])
+
     def test_others_are_served_beside_a_long_pipeline(self):
         self.client.set("k", "v")
         with connect(self.port) as sender:
             sending = threading.Thread(
-                target=lambda: sender.sendall(b"GET k\r\n" * (5 * PIPELINE)))
+                target=lambda: sender.sendall(b"GET k\r\n" * (3 * PIPELINE)))
             sending.start()
             connections = [redis.Redis(port=self.port) for _ in range(4)]
             served = 0

@@ -266,7 +266,7 @@ TEST(ConfigGet, AnswersForDirectivesOfRedissThatProgramsLookUp) {
       {"cluster-enabled", "yes"},
       {"maxmemory-clients", "25%"},
       {"client-output-buffer-limit",
-       "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"}};
+       "normal 2147483648 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"}};
   for (const auto& answer : answers) {
     EXPECT_THAT(matching_directives(config, {answer.first}), testing::ElementsAre(answer));
   }

@@ -111,6 +111,21 @@ TEST_F(LimitsTest, WhereRepliesAreLargeTheCommandsWait) {
             kCommands * (value.size() + std::string_view("$100000\r\n\r\n").size()));
 }
 
+TEST_F(LimitsTest, CommandsAlsoWaitUnderALimitAsHighAsTheDefault) {
+  worker_.settings().output_limit = {size_t{2} << 30, 0, 0};
+  talk(session_, request({"SET", "k", std::string(100'000, 'v')}));
+  send_ahead(session_, repeated(line("GET k"), 500));
+  EXPECT_FALSE(session_.wants_close());
+  EXPECT_LT(peak_bytes_, 8U << 20) << "of replies of 50 MB";
+}
+
+TEST_F(LimitsTest, AValueThatIsSentWithoutACopyCountsAsUnread) {
+  worker_.settings().output_limit = {3 << 20, 0, 0};
+  talk(session_, request({"SET", "k", std::string(4 << 20, 'v')}));
+  receive(session_, line("GET k"));
+  EXPECT_TRUE(session_.killed());
+}
+
 TEST_F(LimitsTest, CommandsThatWaitAreBounded) {
   talk(session_, request({"SET", "k", std::string(4 << 20, 'v')}));
   worker_.settings().request_limits.query_buffer_limit = 3 << 20;
