@@ -1,5 +1,6 @@
 """A machine's wall clock is wrong, or is set while its node runs."""
 
+import contextlib
 import glob
 import pathlib
 import tempfile
@@ -46,6 +47,29 @@ class ClocksTest(unittest.TestCase):
         wait_until(lambda: any(fast.set(lock, "yours", nx=True) for lock in locks), 30, "one is free")
         self.assertGreater(time.monotonic() - began, 3)
         self.assertIn("clocks disagree", self.cluster.nodes[0].log())
+
+    def test_lifetimes_set_just_after_a_start_with_a_wrong_clock_are_right(self):
+        self.start(3, ahead_s=0)
+        node, keys = self.cluster.nodes[0], [f"key:{number}" for number in range(30)]
+
+        def sets_all():
+            """Asks without a pause for a while, so as to be the first whom the node serves."""
+            for _ in range(100):
+                with contextlib.suppress(redis.RedisError):
+                    pipeline = redis.Redis(port=node.port).pipeline(transaction=False)
+                    for key in keys:  # some are served by each node
+                        pipeline.set(key, "v", ex=600)
+                    return pipeline.execute()
+            return False
+
+        for ahead_s in (HOUR_S, -HOUR_S):
+            self.assertEqual(node.stop(), 0)
+            self.set_clock(ahead_s)
+            node.start()
+            wait_until(sets_all, 30, "it takes writes")
+            for key in keys:
+                self.assertAlmostEqual(self.clients[1].ttl(key), 600, delta=60)
+            self.cluster.settle()
 
     def test_locks_and_lifetimes_stay_as_they_are(self):
         self.start(3, ahead_s=0)

@@ -12,8 +12,8 @@ VALUE_BYTES = 8 << 20
 TIMEOUT_S = 60
 
 
-def value_of(number):
-    return (b"%07d," % number) * (VALUE_BYTES // 8)
+def value_of(number, size=VALUE_BYTES):
+    return (b"%07d," % number) * (size // 8)
 
 
 class LargeValuesTest(unittest.TestCase):
@@ -24,13 +24,13 @@ class LargeValuesTest(unittest.TestCase):
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S)
                         for port in self.cluster.ports]
 
-    def set_at_once(self, keys, nodes):
+    def set_at_once(self, keys, nodes, size=VALUE_BYTES):
         """A SET of a large value by each of as many clients; what each was answered."""
         answers = {}
 
         def run(number, client):
             try:
-                answers[number] = client.set(f"large-{number}", value_of(number))
+                answers[number] = client.set(f"large-{number}", value_of(number, size))
             except redis.RedisError as error:
                 answers[number] = error
 
@@ -75,11 +75,16 @@ class LargeValuesTest(unittest.TestCase):
         self.assertTrue(self.clients[0].get("large-2") == value_of(2))
 
     def test_a_member_that_hangs_gets_its_copies_once_it_goes_on(self):
+        self.check_while_a_member_hangs(range(3), 35 << 20)
+
+    def test_one_of_100_mb_while_a_member_hangs(self):
+        self.check_while_a_member_hangs(range(1), 100 << 20)
+
+    def check_while_a_member_hangs(self, keys, size):
         self.cluster.nodes[2].pause()
-        keys = range(3)
-        self.assertEqual(self.set_at_once(keys, [0, 1]), {key: True for key in keys})
+        self.assertEqual(self.set_at_once(keys, [0, 1], size), {key: True for key in keys})
         for key in keys:
-            self.assertTrue(self.clients[key % 2].get(f"large-{key}") == value_of(key))
+            self.assertTrue(self.clients[key % 2].get(f"large-{key}") == value_of(key, size))
         for node in self.cluster.nodes[:2]:
             self.assertEqual([line for line in self.downs_told(node) if "node-3" not in line], [])
         wait_until(lambda: self.hints_pending([0, 1]) >= len(keys), TIMEOUT_S, "hints are kept for it")
@@ -88,7 +93,7 @@ class LargeValuesTest(unittest.TestCase):
         wait_until(lambda: self.hints_pending() == 0, TIMEOUT_S, "all hints are delivered")
         for key in keys:
             local = self.clients[2].execute_command("DGET", f"large-{key}", "LOCAL")
-            self.assertTrue(local[1] == [value_of(key)])
+            self.assertTrue(local[1] == [value_of(key, size)])
 
 
 class EveryWayTest(unittest.TestCase):
