@@ -27,6 +27,21 @@
   X(told_dot_kept_secret, "a SET is not told of a read-modify-write that is about to write")      \
   X(outrun_write_stored, "a copy stores what was computed before it was told of a higher dot")    \
   X(stamped_out_of_turn, "a write of a look is stamped below one that its node made meanwhile")   \
+  X(higher_dot_not_said, "a copy answers a look below what it holds or was told")                 \
+  X(own_copy_never_outrun, "a coordinator writes though its copy was told of a higher dot")       \
+  X(unknown_computed_again, "a write that too many copies refused is computed again")             \
+  X(one_write_two_fates, "of requests that share a failed write, all but one are refused")        \
+  X(next_batch_before_acks, "a key's next batch builds on a write that is not acknowledged")      \
+  X(look_does_not_wait, "a look does not wait for the write that a copy was told of")             \
+  X(look_waits_for_ever, "a look waits for a write that never comes")                             \
+  X(counted_in_a_cut, "fallbacks stand in for the owners of a counter")                           \
+  X(locked_in_a_cut, "fallbacks stand in for the owners of a lock")                               \
+  X(dropped_dot_forgotten, "a told dot that is dropped to make room counts no more")              \
+  X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")     \
+  X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")        \
+  X(step_computes_again, "a write under way is computed again under a move's next step")          \
+  X(write_outlives_its_actor, "a look's write goes on though its copy may have lost it")          \
+  X(counter_ends_by_own_clock, "INCR goes on with a key though its dot is past the end")          \
   X(new_owner_seen_as_old, "while the old owners are read, a new one counts among those seen")    \
   X(modify_outlives_quorum, "a read-modify-write goes on where its W has become too large")       \
   X(read_sure_by_old_owners, "what a transaction read counts as on a quorum by the old owners")   \

@@ -39,6 +39,12 @@ bool only_removes(const Operation& operation) {
           (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
 }
 
+/// Nothing does, but for deliberate bugs.
+bool computes_in_cuts(const Operation& operation) {
+  return (operation.modification == Modification::kIncrement && KINDRED_BUG(counted_in_a_cut)) ||
+         (operation.modification == Modification::kSet && KINDRED_BUG(locked_in_a_cut));
+}
+
 /// Whether it can be one write with others, under their quorum and their dot.
 bool shares_turns(const CoordinatedOp& op) {
   const auto write = element_write_of(op.operation);
@@ -65,7 +71,7 @@ bool CutWrites::goes_on_in_cuts(const Operation& operation) {
     case Modification::kElements:
       return adds(operation) || only_removes(operation);
     default:
-      return false;
+      return computes_in_cuts(operation);
   }
 }
 
@@ -185,6 +191,10 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
     apply_elements(state, write.dot, std::move(mutation.elements));
     write.outcome.dot = write.dot;
     tell_context_of_field(op.operation, &write.outcome);
+  } else if (computes_in_cuts(op.operation)) {
+    write.is_register = false;
+    write.outcome.dot = write.dot = Dot{stamp, actor};
+    static_cast<void>(apply_mutation(write.dot, keyspace, mutation, now.cluster_ms, &state));
   } else {
     write.dot = Dot{stamp, actor};
     write.is_register = keyspace == nullptr || keyspace->has_registers;

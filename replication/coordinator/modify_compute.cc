@@ -107,8 +107,9 @@ ModifyBatches::Computed ModifyBatches::compute_requests(
   // A key lives up to its end by the dot's time, which all later looks are above; where dots run
   // ahead of the clocks, by the fastest of these. Twice the error is what two of them differ by.
   const uint64_t error_ms = 2ULL * core_.config.clock_error_ms;
-  const uint64_t now_ms =
-      std::min(std::max(stamp_unix_ms(batch.dot.stamp), now.cluster_ms), now.cluster_ms + error_ms);
+  const uint64_t dot_ms =
+      KINDRED_BUG(counter_ends_by_own_clock) ? 0 : stamp_unix_ms(batch.dot.stamp);
+  const uint64_t now_ms = std::min(std::max(dot_ms, now.cluster_ms), now.cluster_ms + error_ms);
   // A lock waits for the slowest clock, however far that was found to be off.
   const uint64_t apart_ms = 2ULL * core_.clock_error_ms();
   const MutationTime time(now_ms, KINDRED_BUG(lock_free_by_own_clock)

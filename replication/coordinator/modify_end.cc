@@ -53,6 +53,10 @@ void ModifyBatches::fail_all(Batch& batch, OutcomeCode code, size_t needed, size
     table_.free(batch);
   }
   for (CoordinatedOp* request : living) {
+    if (KINDRED_BUG(one_write_two_fates) && request != living.front()) {
+      request->written = false;
+      code = OutcomeCode::kNoReplicas;
+    }
     parts_.requests.fail(*request, code, needed, seen, now);
   }
 }

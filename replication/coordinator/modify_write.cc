@@ -58,7 +58,8 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   bool is_free = true;
   for (size_t i = 0; i < keys.size(); ++i) {
     for (const Dot& known : {core_.told(keys[i]), held[i].highest_dot()}) {
-      is_free = is_free && !is_in_the_way(known, batch.dot, batch.gap);
+      is_free = is_free &&
+                (!is_in_the_way(known, batch.dot, batch.gap) || KINDRED_BUG(own_copy_never_outrun));
       top = std::max(top, known);
     }
     // A plain write of this node may have come in between: whoever has it takes this dot for known.
@@ -238,6 +239,9 @@ void ModifyBatches::spread(Batch& batch, const LookedWrite& message, Now now) {
   }
   for (const KeyRef& key : keys) {
     parts_.turns.wrote(key, batch.dot, now);
+  }
+  if (KINDRED_BUG(next_batch_before_acks) && table_.find(id) != nullptr) {
+    release(batch, now);
   }
   if (Batch* left = table_.find(id); left != nullptr) {
     judge_write(*left, now);
@@ -454,7 +458,8 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   if (batch.phase == Batch::Phase::kSettling) {
     return settle(batch, now);
   }
-  if (!has_kept_writes_of(core_.copies.at(batch.partition()), batch.dot.actor)) {
+  if (!has_kept_writes_of(core_.copies.at(batch.partition()), batch.dot.actor) &&
+      !KINDRED_BUG(write_outlives_its_actor)) {
     // The copy may have lost the write, and what is stored under its actor from now on is
     // another's.
     return fail_unknown(batch, now);
@@ -462,6 +467,9 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   const Verdict verdict = judge_acks(batch);
   if (verdict == Verdict::kPending) {
     return;
+  }
+  if (verdict == Verdict::kImpossible && KINDRED_BUG(unknown_computed_again)) {
+    return look(batch, batch.dot.stamp, now);
   }
   // A copy that took the old end for what it was may have let others begin anew.
   const bool is_too_late = batch.end_moved_ms != 0 && now.cluster_ms > batch.end_moved_ms &&
@@ -517,7 +525,8 @@ void ModifyBatches::on_new_cluster(Now now) {
     if (batch == nullptr || batch->epoch == core_.epoch(batch->partition())) {
       continue;
     }
-    if (batch->phase == Batch::Phase::kLooking) {
+    if (batch->phase == Batch::Phase::kLooking ||
+        (batch->phase == Batch::Phase::kWriting && KINDRED_BUG(step_computes_again))) {
       look(*batch, batch->dot.stamp, now);
       continue;
     }

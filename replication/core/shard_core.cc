@@ -411,6 +411,9 @@ void ShardCore::end_actor(uint16_t partition) {
 void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now) {
   told_stamps.tell(key.hash, {dot, by, now.mono_us, key.partition, true},
                    [this](uint16_t partition, Stamp stamp) {
+                     if (KINDRED_BUG(dropped_dot_forgotten)) {
+                       return;
+                     }
                      for (uint32_t p = partitions_.first_layer(partition); p < copies.size();
                           p += partitions_.slot_partitions()) {
                        Stamp& told_of_all = copies.at(static_cast<uint16_t>(p)).told;

@@ -145,6 +145,9 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
                               ? result.write.needed
                               : std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
   result.modify_read = std::max(result.read.needed, beside_write(replicas, earlier, copies));
+  if (KINDRED_BUG(look_by_shorter_list)) {
+    result.modify_read = std::max(result.read.needed, beside_write(copies, earlier, copies));
+  }
   if (KINDRED_BUG(modify_without_quorum_read)) {
     result.modify_read = 1;
   }

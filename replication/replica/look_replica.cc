@@ -115,7 +115,7 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
       reply.higher = std::max(reply.higher, known);
     }
   }
-  if (!is_free) {
+  if (!is_free && !KINDRED_BUG(higher_dot_not_said)) {
     return core_.ports.send(asked.from, reply);
   }
   reply.higher = Dot{};

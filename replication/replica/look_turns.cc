@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "replication/causal/bug_bank.h"
+
 namespace kindred {
 
 /// When the last write that others were told of is not waited for any more; 0: there is none.
@@ -9,7 +11,7 @@ uint64_t LookTurns::taken_until(KeyLoads::Keys keys, NodeId by, Now now) const {
   uint64_t until_us = core_.guarded.contains_any(keys) ? now.mono_us + ToldStamps::kPatienceUs : 0;
   for (const KeyRef& key : keys) {
     const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
-    if (told != nullptr && told->is_awaited && told->by != by) {
+    if (told != nullptr && told->is_awaited && told->by != by && !KINDRED_BUG(look_does_not_wait)) {
       until_us = std::max(until_us, told->at_us + ToldStamps::kPatienceUs);
     }
   }
@@ -55,7 +57,7 @@ void LookTurns::wrote(const KeyRef& key, const Dot& dot, Now now) {
 }
 
 void LookTurns::tick(Now now) {
-  if (!waiting_.empty()) {
+  if (!waiting_.empty() && !KINDRED_BUG(look_waits_for_ever)) {
     release([now](const Waiting& one) { return one.until_us <= now.mono_us; }, now);
   }
 }

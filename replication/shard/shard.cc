@@ -66,7 +66,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   }
   if (is_first && core_.config.has_run_before) {
     look_replica_.proposals().forget_up_to(stamp_at_ms(now.cluster_ms + ShardCore::kToldAheadMs));
-    for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+    for (uint32_t p = 0; p < core_.copies.size() && !KINDRED_BUG(start_forgets_told_dots); ++p) {
       core_.reckon_with_told(static_cast<uint16_t>(p), now.cluster_ms);
     }
   }

@@ -23,6 +23,7 @@ PYTHON = "/usr/bin/python3"
 SIMULATOR_GATE = ["--seeds", "1000", "--seconds", "30"]
 SIMULATOR_TYPES = ["--seeds", "200", "--seconds", "30", "--clients", "counters,fields,carts,queues,boards,visitors"]
 SIMULATOR_TRANSACTIONS = ["--seeds", "200", "--seconds", "30", "--clients", "transactions,scripts,moves"]
+SIMULATOR_LOCKS = ["--seeds", "100", "--seconds", "30", "--clients", "locks,resets"]
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]
 # Exhaustive searches ask nothing of memory that shorter tests don't ask.
 ASAN = "asan-ubsan"
@@ -140,8 +141,8 @@ def stage_simulator(log):
         return Tally(failed=1)
     if "kindred-sim" not in known_targets(log, "release"):
         return Tally(skipped=1)
-    return sum((simulate(log, "release", arguments)
-                for arguments in (SIMULATOR_GATE, SIMULATOR_TYPES, SIMULATOR_TRANSACTIONS)), Tally())
+    runs = (SIMULATOR_GATE, SIMULATOR_TYPES, SIMULATOR_TRANSACTIONS, SIMULATOR_LOCKS)
+    return sum((simulate(log, "release", arguments) for arguments in runs), Tally())
 
 
 def stage_bug_bank(log):

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <iterator>
+#include <set>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -183,7 +184,7 @@ int replay_bug_bank(const Options& options) {
   Trace silent(Trace::Mode::kOff);
   Probes probes;
   int failures = 0;
-  size_t replayed = 0;
+  std::set<std::string> replayed;  // a bug may have several lines
   for (std::string line; std::getline(file, line);) {
     if (line.empty() || line.front() == '#') {
       continue;
@@ -192,7 +193,7 @@ int replay_bug_bank(const Options& options) {
     std::string name;
     uint64_t seed = 0;
     fields >> name;
-    ++replayed;
+    replayed.insert(name);
     if (!(fields >> seed)) {
       std::printf("%-28s is a test's to catch\n", name.c_str());
       continue;
@@ -222,8 +223,8 @@ int replay_bug_bank(const Options& options) {
                 (good ? with_bug : without).substr(0, 110).c_str());
     std::fflush(stdout);
   }
-  if (replayed != std::size(kBugs)) {
-    std::printf("%zu bugs, %zu seeds\n", std::size(kBugs), replayed);
+  if (replayed.size() != std::size(kBugs)) {
+    std::printf("%zu bugs, lines for %zu\n", std::size(kBugs), replayed.size());
     ++failures;
   }
   return failures == 0 ? 0 : 1;

@@ -145,6 +145,34 @@ TEST_F(LookAtACopy, IsToldToPlainWritesToo) {
   EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->highest, dot_at(node_, 5));
 }
 
+TEST_F(LookAtACopy, OutrunsThatNodesOwnLookToo) {
+  node_.submit(Node::modify(Modification::kIncrement, 1));
+  const std::vector<Sent> own = node_.ports.take<Look>();
+  const Dot higher = dot_at(node_, 5);
+  look(node_, kOther, higher);
+  node_.pass_ms(30);
+  ASSERT_NE(answer(kept_, node_), nullptr);
+  node_.answer_look(own.at(0), {State{}});
+  EXPECT_TRUE(node_.ports.stores.empty());
+  node_.pass_ms(30);
+  const std::vector<Sent> again = node_.ports.take<Look>();
+  ASSERT_EQ(again.size(), 1U);
+  EXPECT_GT(again[0].as<Look>()->dot, higher);
+}
+
+TEST(LookAtManyKeys, ADotThatIsDroppedStillOutrunsEarlierWrites) {
+  ShardConfig config = Node::default_config();
+  config.told_keys_max = 8;
+  Node node({1, 2, 3}, config);
+  look(node, kAsker, dot_at(node, 0));
+  for (size_t i = 0; i < config.told_keys_max; ++i) {
+    const std::string name = "other" + std::to_string(i);
+    const LookedKey key{Node::key(name), 0};
+    node.shard().receive(kAsker, Look{7, kEpoch, dot_at(node, 1), {&key, 1}}, node.now);
+  }
+  EXPECT_EQ(write(node, kOther, dot_at(node, -1), "early"), AckStatus::kOutrun);
+}
+
 TEST(LookAfterAStart, ReckonsWithDotsThatWereToldBefore) {
   ShardConfig config = Node::default_config();
   config.has_run_before = true;

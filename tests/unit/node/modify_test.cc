@@ -92,6 +92,58 @@ TEST(Modify, ThoseThatWaitForTheKeyLeaveAsOneWrite) {
   }
 }
 
+TEST(Modify, ThoseThatShareAWriteShareItsFate) {
+  Node node;
+  node.submit(increment());
+  const std::vector<ClientToken> sharers = {node.submit(increment()), node.submit(increment())};
+  node.answer_look(node.ports.take<Look>().at(0), {State{}});
+  node.ack_looked(node.ports.take<LookedWrite>().at(0));
+  node.answer_look(node.ports.take<Look>().at(0), {node.ports.held("k")});
+  node.pass_ms(1100);
+  EXPECT_EQ(text(node.ports.held("k").siblings.at(0).value), "3");
+  for (const ClientToken token : sharers) {
+    ASSERT_TRUE(node.replied(token));
+    EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
+  }
+}
+
+// Its look could pass the write on the way to a copy, which would then refuse that.
+TEST(Modify, TheNextBatchWaitsUntilTheWriteIsAcknowledged) {
+  Node node;
+  node.submit(increment());
+  node.submit(increment());
+  node.answer_look(node.ports.take<Look>().at(0), {State{}});
+  EXPECT_TRUE(node.ports.take<Look>().empty());
+  node.ack_looked(node.ports.take<LookedWrite>().at(0));
+  EXPECT_EQ(node.ports.take<Look>().size(), 1U);
+}
+
+// W=2 of three were the member that is gone and node 2.
+TEST(Modify, AListThatLostAMemberIsLookedAtAsItWas) {
+  ShardConfig config = Node::default_config();
+  config.quorum = {1, 2, 0};
+  Node node({1, 2}, config);
+  const ClientToken token = node.submit(increment());
+  const std::vector<Sent> looks = node.ports.take<Look>();
+  ASSERT_EQ(looks.size(), 1U);
+  node.answer_look(looks[0], {number(node, "41")});
+  node.ack_looked(node.ports.take<LookedWrite>().at(0));
+  ASSERT_TRUE(node.replied(token));
+  EXPECT_EQ(node.outcome(token).integer, 42);
+}
+
+// Its own copy has been counted for W, and may not hold the write any more.
+TEST(Modify, AWriteIsUnknownOnceItsActorHasEnded) {
+  Node node;
+  const ClientToken token = node.submit(increment());
+  node.answer_look(node.ports.take<Look>().at(0), {State{}});
+  const std::vector<Sent> writes = node.ports.take<LookedWrite>();
+  node.shard().found_corrupt(Node::key("k"));
+  node.ack_looked(writes.at(0));
+  ASSERT_TRUE(node.replied(token));
+  EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
 TEST(Modify, AQueueThatFailsAtOnceNeedsNoDeepStack) {
   Node node;
   constexpr int kQueued = 10'000;
@@ -272,6 +324,37 @@ TEST(Modify, ALockWaitsForClocksThatWereFoundToBeOff) {
   EXPECT_FALSE(node.outcome(node.submit(other)).applied);
   node.now.cluster_ms += 10;
   EXPECT_TRUE(node.outcome(node.submit(other)).applied);
+}
+
+// By this node's clock the key lives in both cases. A dot past its end says that somebody with a
+// faster clock may have been told that it is gone.
+TEST(Modify, ACounterGoesOnUpToItsEndByTheDot) {
+  for (const int64_t told_ms : {5, 15}) {
+    Node node;
+    State held = number(node, "41");
+    held.siblings[0].expire_at_ms = node.now.cluster_ms + 10;
+    node.ports.hold("k", held);
+    const ClientToken token = node.submit(increment());
+    node.refuse_look(node.ports.take<Look>().at(0), {stamp_ms_from(node.now, told_ms), 77});
+    node.answer_look(node.ports.take<Look>().at(0), {held});
+    node.ack_looked(node.ports.take<LookedWrite>().at(0));
+    ASSERT_TRUE(node.replied(token));
+    EXPECT_EQ(node.outcome(token).integer, told_ms < 10 ? 42 : 1);
+  }
+}
+
+// What the copies that were not looked at hold of the life that is over must not come back.
+TEST(Modify, ACounterThatBeginsAnewHidesAPersistOfUnknownOutcome) {
+  Node node({1});
+  State held = number(node, "41");
+  held.siblings[0].expire_at_ms = node.now.cluster_ms + 10;
+  node.ports.hold("k", held);
+  const State persisted = register_state({stamp_ms_from(node.now, 9), 8}, "41");
+  node.pass_ms(10);
+  EXPECT_EQ(node.outcome(node.submit(increment())).integer, 1);
+  const State merged = merge(node.ports.held("k"), persisted);
+  ASSERT_EQ(merged.siblings.size(), 1U);
+  EXPECT_EQ(text(merged.siblings[0].value), "1");
 }
 
 TEST(Modify, AnEndThatIsMovedAfterItHasComeIsUnknown) {

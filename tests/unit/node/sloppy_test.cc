@@ -345,6 +345,9 @@ TEST(FallbackOfOneCopy, ComputesNothingButRemoves) {
   const ClientToken removal = node.submit(Node::modify(Modification::kDelete));
   EXPECT_EQ(node.outcome(removal).code, OutcomeCode::kOk);
   EXPECT_EQ(node.outcome(removal).integer, 1);
+  Operation lock = Node::modify(Modification::kSet, 0, "mine");
+  lock.flags = op_flag::kIfAbsent;
+  EXPECT_EQ(node.outcome(node.submit(lock)).code, OutcomeCode::kNoReplicas);
 }
 
 TEST_F(Fallback, WritesWithAnActorThatLivesAsLongAsItsHint) {
