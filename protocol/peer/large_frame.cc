@@ -36,15 +36,27 @@ std::string before_value(PassOn message) {
 }
 
 // Here its length stands before it.
+
+std::string with_last_length(std::string bytes, size_t load_bytes) {
+  bytes.pop_back();
+  char length[kVarintBytesMax];
+  bytes.append(length, store_varint(length, load_bytes));
+  return bytes;
+}
+
 template <typename WithEntries>
 std::string before_last_record(WithEntries message, size_t load_bytes) {
   std::vector<RangeEntry> entries(message.entries.begin(), message.entries.end());
   entries.back().record = {};
   message.entries = entries;
-  std::string bytes = unsealed(message);
-  bytes.pop_back();
-  char length[kVarintBytesMax];
-  return bytes.append(length, store_varint(length, load_bytes));
+  return with_last_length(unsealed(message), load_bytes);
+}
+
+std::string before_held_record(LookReply message, size_t load_bytes) {
+  std::vector<LookReply::Held> held(message.held.begin(), message.held.end());
+  held.back().record = {};
+  message.held = held;
+  return with_last_length(unsealed(message), load_bytes);
 }
 
 // Here it ends a state, whose length stands before that; then comes the number of reports.
@@ -77,6 +89,9 @@ std::string before_load(const Message& message, size_t load_bytes) {
   if (const auto* write = std::get_if<LookedWrite>(&message)) {
     return before_last_record(*write, load_bytes);
   }
+  if (const auto* reply = std::get_if<LookReply>(&message)) {
+    return before_held_record(*reply, load_bytes);
+  }
   return before_last_sibling(std::get<PassOnReply>(message), load_bytes);
 }
 
@@ -98,6 +113,10 @@ Value load_of(const Message& message) {
   if (const auto* write = std::get_if<LookedWrite>(&message);
       write && !write->entries.empty() && write->follows.empty() && write->bases.empty()) {
     return Value::borrowed(write->entries.back().record);
+  }
+  if (const auto* reply = std::get_if<LookReply>(&message);
+      reply && !reply->held.empty() && !reply->held.back().is_same) {
+    return Value::borrowed(reply->held.back().record);
   }
   const auto* reply = std::get_if<PassOnReply>(&message);
   const bool ends_with_value = reply != nullptr && reply->status == PassOnStatus::kDone &&

@@ -4,6 +4,7 @@
 #include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,8 @@
 #include "replication/quorum/quorum.h"
 
 namespace kindred {
+
+struct ComputedAside;
 
 /// Read-modify-writes that go together: those that wait for one key, or one transaction on several.
 /// They look once, are computed one after the other, and leave as one write that has one fate.
@@ -68,7 +71,13 @@ struct ModifyBatch {
   bool is_storing = false;                            // and still does
   uint64_t end_moved_ms = 0;                          // see Workspace
 
+  std::shared_ptr<ComputedAside> aside;  // its first request, on a large string
+  uint32_t aside_tries = 0;
+  bool is_released = false;  // its keys are the next batches'
+
   void reset() {
+    aside_tries = 0;
+    is_released = false;
     phase = Phase::kLooking;
     keys.clear();
     requests.clear();
@@ -83,6 +92,7 @@ struct ModifyBatch {
   }
   /// Large values don't wait for the entry's next use.
   void let_go() {
+    aside.reset();
     keys.clear();
     outcomes.clear();
   }
@@ -92,6 +102,7 @@ struct ModifyBatch {
   }
   /// Answers to what was asked under an earlier id count no more.
   void forget_answers() {
+    aside.reset();
     asked.clear();
     seen.clear();
     told.clear();

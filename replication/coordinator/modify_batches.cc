@@ -253,6 +253,7 @@ void ModifyBatches::give_back(Batch& batch, size_t from) {
 
 /// The next batches of its keys may begin.
 void ModifyBatches::release(Batch& batch, Now now) {
+  batch.is_released = true;
   for (const Batch::Key& one : batch.keys) {
     const auto place = queues_.find(one.key.hash());
     if (place == queues_.end() || !place->second.is_taken) {

@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <unordered_map>
@@ -134,6 +135,7 @@ class ModifyBatches {
   using Requests = std::span<const CoordinatedOp* const>;
   void read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
                  std::span<Before> before, std::span<State> states, Now now) const;
+  MutationTime time_of(const Batch& batch, Now now) const;
   Computed compute_requests(Batch& batch, Requests requests, std::span<const State> states,
                             std::span<const Before> before, Now now);
   Computed compute_transaction(Batch& batch, const CoordinatedOp& request,
@@ -165,6 +167,15 @@ class ModifyBatches {
   Durability durability_of(const Batch& batch) const;
   void note_own_copy(Batch& batch);
   void note_failure(uint64_t id, NodeId node, Now now);
+
+  // modify_aside.cc
+  /// Whether computing the request would copy so much that others must not wait for it.
+  bool belongs_aside(const Operation& operation, const State& state) const;
+  bool belongs_aside(const Operation& operation, const Workspace& key) const;
+  /// Nothing while that is under way, and where the batch has ended.
+  std::optional<Computed> compute_aside(Batch& batch, const CoordinatedOp& request,
+                                        const State& state, Now now);
+  void begin_aside(Batch& batch, const CoordinatedOp& request, State state, Now now);
 
   // modify_vote.cc
   bool needs_vote(const Batch& batch) const;

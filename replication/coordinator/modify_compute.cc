@@ -101,9 +101,7 @@ void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<
   }
 }
 
-ModifyBatches::Computed ModifyBatches::compute_requests(
-    Batch& batch, std::span<const CoordinatedOp* const> requests, std::span<const State> states,
-    std::span<const Before> before, Now now) {
+MutationTime ModifyBatches::time_of(const Batch& batch, Now now) const {
   // A key lives up to its end by the dot's time, which all later looks are above; where dots run
   // ahead of the clocks, by the fastest of these. Twice the error is what two of them differ by.
   const uint64_t error_ms = 2ULL * core_.config.clock_error_ms;
@@ -112,9 +110,15 @@ ModifyBatches::Computed ModifyBatches::compute_requests(
   const uint64_t now_ms = std::min(std::max(dot_ms, now.cluster_ms), now.cluster_ms + error_ms);
   // A lock waits for the slowest clock, however far that was found to be off.
   const uint64_t apart_ms = 2ULL * core_.clock_error_ms();
-  const MutationTime time(now_ms, KINDRED_BUG(lock_free_by_own_clock)
-                                      ? now_ms
-                                      : now.cluster_ms - std::min(now.cluster_ms, apart_ms));
+  return MutationTime(now_ms, KINDRED_BUG(lock_free_by_own_clock)
+                                  ? now_ms
+                                  : now.cluster_ms - std::min(now.cluster_ms, apart_ms));
+}
+
+ModifyBatches::Computed ModifyBatches::compute_requests(
+    Batch& batch, std::span<const CoordinatedOp* const> requests, std::span<const State> states,
+    std::span<const Before> before, Now now) {
+  const MutationTime time = time_of(batch, now);
   batch.outcomes.clear();
   if (batch.is_transaction) {
     return compute_transaction(batch, *requests.front(), states, before, time);
@@ -195,7 +199,7 @@ ModifyBatches::Computed ModifyBatches::compute_in_turn(
        computed.done = batch.outcomes.size()) {
     const Operation& operation = requests[computed.done]->operation;
     const bool goes_alone = must_go_alone(operation, workspace, time.now_ms);
-    if (goes_alone && computed.done > 0) {
+    if (computed.done > 0 && (goes_alone || belongs_aside(operation, workspace))) {
       break;
     }
     size_t alike = 1;

@@ -17,7 +17,7 @@ constexpr size_t kSettlingMax = 16'384;  // batches; beyond, hints are kept at o
 /// Tells each request what came of it.
 void ModifyBatches::answer(Batch& batch, Now now) {
   const bool was_written = batch.phase != Batch::Phase::kLooking;
-  const std::vector<Outcome> outcomes = std::exchange(batch.outcomes, {});
+  std::vector<Outcome> outcomes = std::exchange(batch.outcomes, {});
   const boost::container::small_vector<uint64_t, 4> requests = batch.requests;
   batch.phase = was_written ? Batch::Phase::kSettling : batch.phase;
   for (size_t i = 0; i < requests.size(); ++i) {
@@ -25,7 +25,7 @@ void ModifyBatches::answer(Batch& batch, Now now) {
     if (request == nullptr) {
       continue;
     }
-    Outcome outcome = outcomes[i];
+    Outcome& outcome = outcomes[i];
     outcome.dot = was_written && outcome.applied ? batch.dot : Dot{};
     tell_context_of_field(request->operation, &outcome);
     request->batch = nullptr;

@@ -12,16 +12,6 @@ namespace kindred {
 
 namespace {
 
-template <typename List>
-bool remove_from(List& list, NodeId node) {
-  const auto place = std::find(list.begin(), list.end(), node);
-  if (place == list.end()) {
-    return false;
-  }
-  list.erase(place);
-  return true;
-}
-
 /// Whether the copies that were looked at know all that others than `writer` did to `held`. What
 /// they lack of the writer's they fetch before they take its next change; nothing tells them of
 /// the rest.
@@ -98,10 +88,7 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
       held[i].state = merge(held[i].state, batch.keys[i].seen);
     }
   }
-  std::vector<const CoordinatedOp*> requests;
-  for (const CoordinatedOp* request : living_requests(batch)) {
-    requests.push_back(request);
-  }
+  const Living requests = living_requests(batch);
   if (requests.empty()) {
     release(batch, now);
     return table_.free(batch);
@@ -112,9 +99,16 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   }
   boost::container::small_vector<State, 1> read(keys.size());
   const std::span<State> states(read.data(), read.size());
-  Requests run = requests;
+  Requests run(requests.data(), requests.size());
   read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
-  Computed computed = compute_requests(batch, run, states, {before.data(), before.size()}, now);
+  std::optional<Computed> done =
+      before.front().large == nullptr && belongs_aside(run.front()->operation, states.front())
+          ? compute_aside(batch, *run.front(), states.front(), now)
+          : compute_requests(batch, run, states, {before.data(), before.size()}, now);
+  if (!done) {
+    return;
+  }
+  Computed& computed = *done;
   if (computed.stamps_taken > batch.gap + 1 || computed.stamp_to_pass != 0) [[unlikely]] {
     batch.gap = std::max(batch.gap, computed.stamps_taken);
     return look(batch, std::max(batch.dot.stamp, computed.stamp_to_pass), now);
@@ -227,9 +221,11 @@ void ModifyBatches::spread(Batch& batch, const LookedWrite& message, Now now) {
   for (const NodeId node : nodes) {
     core_.ports.send(node, message);
   }
-  for (const NodeId owner : core_.holders(partition)) {
-    if (!core_.is_up(owner)) {
-      keep_hints(batch, owner, now);
+  if (core_.owners_up(partition) < core_.copies_of(partition) || core_.is_moving(partition)) {
+    for (const NodeId owner : core_.holders(partition)) {
+      if (!core_.is_up(owner)) {
+        keep_hints(batch, owner, now);
+      }
     }
   }
   const uint64_t id = batch.id;
@@ -356,7 +352,7 @@ void ModifyBatches::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   core_.silent.heard(from);
   Batch* batch = table_.find(ack.id);
   if (batch == nullptr || batch->phase == Batch::Phase::kLooking ||
-      !remove_from(batch->waiting, from)) {
+      !remove_node(batch->waiting, from)) {
     return;
   }
   if (ack.round != 0) {
@@ -493,7 +489,7 @@ void ModifyBatches::on_peer_down(NodeId peer, Now now) {
       continue;
     }
     if (batch->phase != Batch::Phase::kLooking) {
-      if (remove_from(batch->refused, peer)) {
+      if (remove_node(batch->refused, peer)) {
         batch->waiting.push_back(peer);
       }
       note_failure(id, peer, now);
@@ -502,7 +498,7 @@ void ModifyBatches::on_peer_down(NodeId peer, Now now) {
     for (Batch::Asked& one : batch->asked) {
       if (one.node == peer && one.status == Batch::Asked::Status::kWaiting) {
         one.status = Batch::Asked::Status::kDone;
-        remove_from(batch->refused, peer);
+        remove_node(batch->refused, peer);
         go_on_looking(*batch, now);
         break;
       }

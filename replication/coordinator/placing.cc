@@ -11,6 +11,8 @@ namespace {
 
 /// For so long a silent owner is taken to be busy with a key.
 constexpr uint64_t kBusyUs = 500'000;
+/// Work on a large record is told of several times within this.
+constexpr uint64_t kLargeSilenceUs = 250'000;
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
@@ -263,6 +265,10 @@ void Placing::lose_patience(CoordinatedOp& op, Now now) {
       op.kind == OpKind::kModify && queued != queued_us_.end() &&
       now.mono_us < queued->second + SilentPeers::kPatienceUs) {
     return be_patient(op, now);
+  }
+  if (const uint64_t moved_us = core_.large.moved_us(op.key.hash());
+      moved_us != 0 && now.mono_us < moved_us + kLargeSilenceUs) {
+    return be_patient(op, now);  // it works on a large record of the key
   }
   core_.silent.add(op.tried.back(), now);
   if (op.operation.modification == Modification::kElements) {

@@ -130,13 +130,14 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   reply.status = copy == CopyState::kWhole ? FetchStatus::kOk : FetchStatus::kFilling;
   reply.rounds = core_.rounds(partition);
   std::vector<std::string> records;  // encoding one gives up the one before
-  records.reserve(keys.size());
   boost::container::small_vector<LookReply::Held, 1> told(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     told[i].is_same = held[i].digest() == asked.digests[i];
     if (!told[i].is_same && !held[i].state.never_written()) {
+      records.reserve(keys.size());
       held[i].take_whole();
-      told[i].record = records.emplace_back(core_.ports.encode(keys[i], held[i].state));
+      const std::string_view record = core_.ports.encode(keys[i], held[i].state);
+      told[i].record = keys.size() == 1 ? record : std::string_view(records.emplace_back(record));
     }
   }
   reply.held = {told.data(), told.size()};

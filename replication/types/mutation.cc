@@ -34,6 +34,13 @@ bool is_no_string(const Sibling* old) {
   return old != nullptr && old->type != kTypeString;
 }
 
+/// In place of `old`, with its expiry.
+Mutation write_bytes(std::string&& bytes, const Sibling* old) {
+  return write_value(
+      bytes.size() < kLargeValueBytes ? Value::copied(bytes) : Value::adopted(std::move(bytes)),
+      old != nullptr ? old->expire_at_ms : 0);
+}
+
 void tell_old(Mutation& mutation, const Sibling* old) {
   mutation.outcome.has_value = old != nullptr;
   if (old != nullptr) {
@@ -86,8 +93,8 @@ Mutation mutate_append(string_change::Append append, const Sibling* old,
   std::string joined;
   joined.reserve(before.size() + append.tail.size());
   joined.append(before).append(append.tail);
-  Mutation result = write_value(Value::copied(joined), old != nullptr ? old->expire_at_ms : 0);
-  result.outcome.integer = static_cast<int64_t>(joined.size());
+  Mutation result = write_bytes(std::move(joined), old);
+  result.outcome.integer = static_cast<int64_t>(result.value.size());
   return result;
 }
 
@@ -110,8 +117,8 @@ Mutation mutate_set_range(string_change::SetRange range, const Sibling* old,
   std::string patched(before);
   patched.resize(std::max<size_t>(before.size(), offset + patch.size()), '\0');
   std::memcpy(patched.data() + offset, patch.data(), patch.size());
-  Mutation result = write_value(Value::copied(patched), old != nullptr ? old->expire_at_ms : 0);
-  result.outcome.integer = static_cast<int64_t>(patched.size());
+  Mutation result = write_bytes(std::move(patched), old);
+  result.outcome.integer = static_cast<int64_t>(result.value.size());
   return result;
 }
 
@@ -130,8 +137,8 @@ Mutation mutate_bitfield(string_change::EditBits edit, bool wants_effects, const
   }
   bytes.resize(size, '\0');
   const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
-  Mutation result = write_value(Value::copied(bytes), old != nullptr ? old->expire_at_ms : 0);
-  if (wants_effects && old != nullptr && old->value.bytes() == bytes) {
+  Mutation result = write_bytes(std::move(bytes), old);
+  if (wants_effects && old != nullptr && old->value == result.value) {
     result.outcome.effects = effect::kUnchanged;
   }
   result.outcome.value = Value::copied(encode_results(results));
@@ -279,6 +286,23 @@ const Sibling* winner(const State& state, uint64_t now_ms) {
 Mutation mutate(const Operation& operation, const State& state, const Sibling* old, uint64_t now_ms,
                 const MutationLimits& limits) {
   return visit_change(operation, Mutating{operation, state, old, now_ms, limits});
+}
+
+uint64_t bytes_to_copy(const Operation& operation, const Sibling* old) {
+  const uint64_t before = old != nullptr && old->type == kTypeString ? old->value.size() : 0;
+  return visit_change(operation, [before]<typename Change>(const Change& change) -> uint64_t {
+    if constexpr (std::is_same_v<Change, string_change::Append>) {
+      return before + change.tail.size();
+    } else if constexpr (std::is_same_v<Change, string_change::SetRange>) {
+      const auto offset = static_cast<uint64_t>(std::max<int64_t>(change.offset, 0));
+      return change.patch.empty() ? 0 : std::max(before, offset + change.patch.size());
+    } else if constexpr (std::is_same_v<Change, string_change::EditBits>) {
+      std::vector<BitfieldOp> ops;
+      return decode_bitfield(change.program, &ops) ? std::max(before, bytes_written(ops)) : 0;
+    } else {
+      return before;
+    }
+  });
 }
 
 bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,

@@ -54,6 +54,16 @@ struct MutationLimits {
 [[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
                               uint64_t now_ms, const MutationLimits& limits);
 
+/// Whether what the request writes has the bytes of the string that was there.
+inline bool may_copy_value(const Operation& operation) {
+  const Modification what = operation.modification;
+  return what == Modification::kAppend || what == Modification::kSetRange ||
+         what == Modification::kBitfield || what == Modification::kExpire ||
+         what == Modification::kPersist;
+}
+/// Of such a request: the size of the value that it would write in place of `old`.
+[[nodiscard]] uint64_t bytes_to_copy(const Operation& operation, const Sibling* old);
+
 /// Makes of what was read what is written, under `dot`. `keyspace` may be null. False where there
 /// is no room below the dot: of several versions that get a new expiry each needs a stamp of its
 /// own.

@@ -435,8 +435,10 @@ void ScriptRun::write(Call& call) {
 void ScriptRun::written(Call& call, Outcome& outcome) {
   session_.note_script_runs(sequence_);  // again, unless it ends here
   // What is too much for all of them may be little enough for each.
-  const bool is_too_much = outcome.code == OutcomeCode::kOk ? !outcome.applied && outcome.has_value
-                                                            : outcome.code == OutcomeCode::kTooLong;
+  const bool is_too_much =
+      outcome.code == OutcomeCode::kOk
+          ? !outcome.applied && outcome.has_value
+          : outcome.code == OutcomeCode::kRecordTooLarge || outcome.code == OutcomeCode::kTooLong;
   if (is_too_much && !take_sharers().empty()) {
     shares_ = has_sent_write_ = false;
     return begin(call);

@@ -376,5 +376,32 @@ TEST(Modify, AnEndThatIsMovedAfterItHasComeIsUnknown) {
   }
 }
 
+// The first still waits for a told dot that has been dropped; the second writes within one step.
+TEST(Modify, OneThatTimesOutWhileItWaitsForItsTurnEndsOnce) {
+  ShardConfig config = Node::default_config();
+  config.quorum = {1, 3, 0};
+  config.told_keys_max = 8;
+  Node node({1, 2, 3}, config);
+  const LookedKey key{Node::key("k"), 0};
+  node.shard().receive(2, Look{7, kEpoch, {stamp_ms_from(node.now, 0), 77}, {&key, 1}}, node.now);
+  Operation impatient = Node::modify(Modification::kIncrement, 1);
+  impatient.quorum.timeout_ms = 10;
+  node.submit(impatient);
+  const ClientToken second = node.submit(Node::modify(Modification::kIncrement, 1));
+  for (int i = 0; i < 8; ++i) {
+    const std::string name = "other" + std::to_string(i);
+    const LookedKey other{Node::key(name), 0};
+    node.shard().receive(2, Look{8, kEpoch, {stamp_ms_from(node.now, 1), 77}, {&other, 1}},
+                         node.now);
+  }
+  node.pass_ms(30);
+  for (const Sent& write : node.ports.take<LookedWrite>()) {
+    node.ack_looked(write);
+  }
+  ASSERT_TRUE(node.replied(second));
+  EXPECT_EQ(node.outcome(second).integer, 1);
+  node.shard().set_alive(3, false, node.now);  // walks the table of batches
+}
+
 }  // namespace
 }  // namespace kindred

@@ -70,6 +70,9 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
     const auto found = moved.find(id);
     return found != moved.end() ? found->second : 0;
   }
+  bool has_room_for(size_t bytes) override { return bytes <= room_bytes; }
+  bool runs_aside() const override { return true; }
+  void run_aside(Aside&& work) override { asides.push_back(std::move(work)); }
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void wake(MessageId wait) override { woken.push_back(wait); }
@@ -108,6 +111,8 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   bool shows_unstored = false;
   std::set<std::string> damaged;  // keys whose record can't be read until they are quarantined
   std::map<MessageId, uint64_t> moved;  // when parts of what has this id last moved
+  size_t room_bytes = SIZE_MAX;
+  std::vector<Aside> asides;
   std::vector<Loading> loads;
   std::vector<Stored> stores;           // but for proposals
   std::vector<Stored> proposal_stores;  // also those that failed

@@ -1,0 +1,42 @@
+#include "server/node/large_pace.h"
+
+#include <gtest/gtest.h>
+
+#include "server/node/transfers.h"
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kLaterUs = 1'000'000;
+
+TEST(LargePaceTest, HoldsBackOnlyWhileOthersAreServed) {
+  LargePace pace;
+  pace.set_rate(1'000'000);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 0U);
+  pace.note_small_request(kLaterUs);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs + LargePace::kServedUs + 1), 0U);
+  pace.set_rate(0);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 0U);
+}
+
+TEST(LargePaceTest, ValuesShareTheRateAndNoneStandsStill) {
+  LargePace pace;
+  pace.set_rate(1'000'000);
+  pace.note_small_request(kLaterUs);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 20U);
+  EXPECT_EQ(pace.pause_ms(10'000'000, kLaterUs), LargePace::kPauseUsMax / 1000);
+}
+
+TEST(TransfersTest, OthersAreToldOfAKeyAtOnceAndThenNowAndThen) {
+  Transfers transfers;
+  EXPECT_TRUE(transfers.key_moved(7, kLaterUs));
+  EXPECT_FALSE(transfers.key_moved(7, kLaterUs + 1));
+  EXPECT_EQ(transfers.moved_us(7), kLaterUs + 1);
+  EXPECT_TRUE(transfers.key_moved(7, kLaterUs + Transfers::kTellUs));
+  EXPECT_EQ(transfers.moved_us(8), 0U);
+}
+
+}  // namespace
+}  // namespace kindred
