@@ -357,13 +357,14 @@ Status WriteLog::sync(std::uint64_t bytes) {
     }
     is_syncing_ = true;
     lock.unlock();
-    const std::uint64_t whole = this->bytes();  // what others have written by now is synced with it
+    const std::uint64_t written_bytes =
+        this->bytes();  // what others have written by now is synced with it
     const bool ok = ::fdatasync(file_) == 0;
     Status status = ok ? Status() : error_of("can't sync");
     lock.lock();
     is_syncing_ = false;
     if (ok) {
-      synced_bytes_ = std::max(synced_bytes_, whole);
+      synced_bytes_ = std::max(synced_bytes_, written_bytes);
     } else {
       is_broken_ = true;  // the system may have dropped what it could not write
     }

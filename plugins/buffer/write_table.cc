@@ -12,13 +12,13 @@ namespace kindred::plugins::buffer {
 namespace {
 
 constexpr std::size_t kItemBytes = 150;  // beside key and value
-constexpr std::size_t kRoomStep = 16;    // values grow and shrink in place within it
+constexpr std::size_t kRoomGrain = 16;   // values grow and shrink in place within it
 constexpr std::size_t kNearAtOnce = 16;  // as many misses as a processor has under way
 
 }  // namespace
 
 Written::Written(std::string_view value) : size_(value.size()) {
-  const std::size_t room = (value.size() + kRoomStep) / kRoomStep * kRoomStep;
+  const std::size_t room = (value.size() + kRoomGrain) / kRoomGrain * kRoomGrain;
   block_ = new (::operator new(sizeof(Block) + room)) Block{.room = room};
   value.copy(block_->bytes(), value.size());
 }

@@ -372,13 +372,13 @@ class LmdbEngine : public Engine {
 };
 
 Status read_settings(const OpenOptions& options, EnvironmentSettings* settings) {
-  const auto whole_pages = [](std::uint64_t bytes) {
+  const auto in_full_pages = [](std::uint64_t bytes) {
     return (bytes + kMapGrainBytes - 1) / kMapGrainBytes * kMapGrainBytes;
   };
   SettingsReader reader(options.settings);
-  settings->map_bytes = whole_pages(reader.number("map-bytes", 1024 * kMiB, kMiB, 64 * kTiB));
+  settings->map_bytes = in_full_pages(reader.number("map-bytes", 1024 * kMiB, kMiB, 64 * kTiB));
   settings->map_bytes_max =
-      whole_pages(reader.number("file-bytes-max", 16 * kTiB, kMiB, 64 * kTiB));
+      in_full_pages(reader.number("file-bytes-max", 16 * kTiB, kMiB, 64 * kTiB));
   settings->map_bytes = std::min(settings->map_bytes, settings->map_bytes_max);
   const std::string_view sync_commits = reader.text("sync-commits", "yes");
   if (sync_commits != "yes" && sync_commits != "no") {

@@ -23,7 +23,7 @@ BlockPool::~BlockPool() {
 
 char* BlockPool::take(std::size_t bytes) {
   const std::size_t size = block_bytes(bytes);
-  Page* page = with_room_[size / kStep];
+  Page* page = with_room_[size / kGrain];
   if (page == nullptr) [[unlikely]] {
     page = begin_page(size);
     if (page == nullptr) {
@@ -103,7 +103,7 @@ bool BlockPool::add_region() {
 }
 
 void BlockPool::link(Page* page) {
-  Page*& first = with_room_[page->block_bytes / kStep];
+  Page*& first = with_room_[page->block_bytes / kGrain];
   page->previous = nullptr;
   page->next = first;
   if (first != nullptr) {
@@ -114,7 +114,7 @@ void BlockPool::link(Page* page) {
 
 void BlockPool::unlink(Page* page) {
   Page*& link =
-      page->previous != nullptr ? page->previous->next : with_room_[page->block_bytes / kStep];
+      page->previous != nullptr ? page->previous->next : with_room_[page->block_bytes / kGrain];
   link = page->next;
   if (page->next != nullptr) {
     page->next->previous = page->previous;

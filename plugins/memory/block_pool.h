@@ -18,7 +18,7 @@ class BlockPool {
 
   // The size of the block that holds so many bytes.
   static constexpr std::size_t block_bytes(std::size_t bytes) {
-    return (bytes + kStep - 1) / kStep * kStep;
+    return (bytes + kGrain - 1) / kGrain * kGrain;
   }
 
   BlockPool() = default;
@@ -34,7 +34,7 @@ class BlockPool {
   std::size_t memory_bytes() const { return pages_in_use_ * kPageBytes; }
 
  private:
-  static constexpr std::size_t kStep = 8;  // a free block holds the address of the next one
+  static constexpr std::size_t kGrain = 8;  // a free block holds the address of the next one
   static constexpr std::size_t kRegionPages = 64;
 
   // Stands at the start of its page, whose address is a multiple of its size.
@@ -53,9 +53,9 @@ class BlockPool {
   void link(Page* page);
   void unlink(Page* page);
 
-  std::array<Page*, kBlockBytesMax / kStep + 1> with_room_{};  // by block_bytes / kStep
-  std::vector<char*> regions_;                                 // as they were mapped
-  std::vector<char*> spare_pages_;                             // has room for all pages
+  std::array<Page*, kBlockBytesMax / kGrain + 1> with_room_{};  // by block_bytes / kGrain
+  std::vector<char*> regions_;                                  // as they were mapped
+  std::vector<char*> spare_pages_;                              // has room for all pages
   std::size_t pages_in_use_ = 0;
 };
 

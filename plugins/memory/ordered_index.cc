@@ -356,7 +356,7 @@ bool OrderedIndex::normalize(Position* position) const {
   if (groups_.empty()) {
     Group group;
     group.chunks.resize(1);
-    group.chunks[0].reserve(kChunkStep);
+    group.chunks[0].reserve(kChunkGrain);
     group.firsts.push_back(fresh.prefix);
     group_firsts_.reserve(1);
     groups_.push_back(std::move(group));
@@ -366,7 +366,7 @@ bool OrderedIndex::normalize(Position* position) const {
   }
   Chunk& entries = groups_[position.group].chunks[position.chunk];
   if (entries.size() == entries.capacity()) {
-    entries.reserve(std::min(entries.capacity() + kChunkStep, kChunkEntriesMax));
+    entries.reserve(std::min(entries.capacity() + kChunkGrain, kChunkEntriesMax));
   }
   entries.insert(entries.begin() + static_cast<std::ptrdiff_t>(position.entry), fresh);
   ++size_;
@@ -399,10 +399,10 @@ Record OrderedIndex::replace(Position position, Record record) {
   const std::size_t kept = at_the_end ? kChunkEntriesMax - 1 : kChunkEntriesMax / 2;
 
   Chunk upper;
-  upper.reserve(kChunkEntriesMax - kept + kChunkStep);
+  upper.reserve(kChunkEntriesMax - kept + kChunkGrain);
   upper.assign(full.begin() + static_cast<std::ptrdiff_t>(kept), full.end());
   Chunk lower;
-  lower.reserve(at_the_end ? kept : kept + kChunkStep);
+  lower.reserve(at_the_end ? kept : kept + kChunkGrain);
   lower.assign(full.begin(), full.begin() + static_cast<std::ptrdiff_t>(kept));
   insert_chunk(position.group, position.chunk + 1, std::move(upper));
   groups_[position.group].chunks[position.chunk] = std::move(lower);
@@ -500,7 +500,7 @@ void OrderedIndex::settle_after_erase(std::size_t group, std::size_t chunk) {
     return;
   }
   try {
-    lower.reserve(lower.size() + upper.size() + kChunkStep);
+    lower.reserve(lower.size() + upper.size() + kChunkGrain);
   } catch (const std::bad_alloc&) {
     return;
   }

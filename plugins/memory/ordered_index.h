@@ -105,7 +105,7 @@ class OrderedIndex {
 
   static constexpr std::size_t kChunkEntriesMax = 128;
   static constexpr std::size_t kChunkEntriesMin = 32;
-  static constexpr std::size_t kChunkStep = 16;
+  static constexpr std::size_t kChunkGrain = 16;
   static constexpr std::size_t kGroupChunksMax = 512;
 
   static std::string_view first_key(const Chunk& chunk) { return record_key(chunk[0].record); }

@@ -13,9 +13,9 @@ bool is_small(std::size_t record_bytes) {
 
 // The allocator's blocks are multiples of 16 less its own word: asking for all of one makes the
 // rest ours to grow into.
-std::size_t whole_block(std::size_t bytes) {
-  constexpr std::size_t kStep = 16;
-  return (bytes + sizeof(std::size_t) + kStep - 1) / kStep * kStep - sizeof(std::size_t);
+std::size_t full_block(std::size_t bytes) {
+  constexpr std::size_t kGrain = 16;
+  return (bytes + sizeof(std::size_t) + kGrain - 1) / kGrain * kGrain - sizeof(std::size_t);
 }
 
 std::size_t bytes_before_value(const char* record) {
@@ -37,7 +37,7 @@ Record Records::make(std::string_view key, std::string_view value) {
   const bool short_key = key.size() <= kShortKeyBytesMax;
   const std::size_t bytes = (short_key ? 5 : 9) + key.size() + value.size();
   const Record record =
-      is_small(bytes) ? small_.take(bytes) : static_cast<Record>(std::malloc(whole_block(bytes)));
+      is_small(bytes) ? small_.take(bytes) : static_cast<Record>(std::malloc(full_block(bytes)));
   if (record == nullptr) {
     return nullptr;
   }

@@ -61,11 +61,11 @@ std::string run_of(std::string_view info) {
 // Appends commands `head... item...` with as many items in each as a server likes.
 void add_chunked(const Command& head, std::size_t words_of_item, std::vector<std::string> words,
                  std::vector<Command>* commands) {
-  const std::size_t step = kItemsOfCommandMax * words_of_item;
-  for (std::size_t from = 0; from < words.size(); from += step) {
+  const std::size_t stride = kItemsOfCommandMax * words_of_item;
+  for (std::size_t from = 0; from < words.size(); from += stride) {
     const auto first = words.begin() + static_cast<std::ptrdiff_t>(from);
     const auto last =
-        words.begin() + static_cast<std::ptrdiff_t>(std::min(from + step, words.size()));
+        words.begin() + static_cast<std::ptrdiff_t>(std::min(from + stride, words.size()));
     Command command = head;
     std::move(first, last, std::back_inserter(command));
     commands->push_back(std::move(command));

@@ -12,8 +12,8 @@ namespace {
 std::optional<long double> number_of(std::string_view text) {
   long double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const bool is_whole = error == std::errc() && end == text.data() + text.size();
-  return is_whole && std::isfinite(number) ? std::optional(number) : std::nullopt;
+  const bool is_all_read = error == std::errc() && end == text.data() + text.size();
+  return is_all_read && std::isfinite(number) ? std::optional(number) : std::nullopt;
 }
 
 struct Candidate {

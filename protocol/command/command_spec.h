@@ -113,7 +113,7 @@ std::string_view name_of(KeyFlag flag);          // "RO"
 struct KeyPositions {
   int first = 0;
   int last = 0;
-  int step = 0;
+  int stride = 0;
   KeyFlags flags;
   KeyFlags rest = {};  // of all but the first key, where they differ
   // The argument that says how many keys follow it; 0: none does. Where `first` lies before it,

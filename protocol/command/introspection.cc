@@ -53,7 +53,7 @@ void write_begin(int index, ReplyWriter& writer) {
 
 // `last` is relative to the first key, unlike in the reply's own field. Where `limit` is 2 the keys
 // are half of what there is up to it; 0: all of it.
-void write_range(int last, int step, int limit, ReplyWriter& writer) {
+void write_range(int last, int stride, int limit, ReplyWriter& writer) {
   writer.bulk("find_keys");
   writer.map(2);
   writer.bulk("type");
@@ -63,17 +63,17 @@ void write_range(int last, int step, int limit, ReplyWriter& writer) {
   writer.bulk("lastkey");
   writer.integer(last);
   writer.bulk("keystep");
-  writer.integer(step);
+  writer.integer(stride);
   writer.bulk("limit");
   writer.integer(limit);
 }
 
-void write_key_spec(int first, int last, int step, KeyFlags flags, ReplyWriter& writer) {
+void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_names(flags, "", writer);
   write_begin(first, writer);
-  write_range(last < 0 ? last : last - first, step, 0, writer);
+  write_range(last < 0 ? last : last - first, stride, 0, writer);
 }
 
 // Of a key behind a word.
@@ -111,7 +111,7 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWrite
   writer.bulk("firstkey");
   writer.integer(1);
   writer.bulk("keystep");
-  writer.integer(keys.step);
+  writer.integer(keys.stride);
 }
 
 // Of keys behind STREAMS.
@@ -129,7 +129,7 @@ void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   writer.bulk("STREAMS");
   writer.bulk("startfrom");
   writer.integer(keys.first);
-  write_range(keys.last, keys.step, 2, writer);
+  write_range(keys.last, keys.stride, 2, writer);
 }
 
 void write_key_specs(const KeyPositions& keys, ReplyWriter& writer) {
@@ -153,19 +153,19 @@ void write_key_specs(const KeyPositions& keys, ReplyWriter& writer) {
   }
   if (keys.store_from != 0) {
     writer.set(3);
-    write_key_spec(keys.first, keys.last, keys.step, keys.flags, writer);
+    write_key_spec(keys.first, keys.last, keys.stride, keys.flags, writer);
     write_named_key_spec("STORE", keys, writer);
     write_named_key_spec("STOREDIST", keys, writer);
     return;
   }
   if (keys.rest.empty()) {
     writer.set(1);
-    write_key_spec(keys.first, keys.last, keys.step, keys.flags, writer);
+    write_key_spec(keys.first, keys.last, keys.stride, keys.flags, writer);
     return;
   }
   writer.set(2);
-  write_key_spec(keys.first, keys.first, keys.step, keys.flags, writer);
-  write_key_spec(keys.first + keys.step, keys.last, keys.step, keys.rest, writer);
+  write_key_spec(keys.first, keys.first, keys.stride, keys.flags, writer);
+  write_key_spec(keys.first + keys.stride, keys.last, keys.stride, keys.rest, writer);
 }
 
 void write_info(const CommandSpec& spec, ReplyWriter& writer) {
@@ -177,7 +177,7 @@ void write_info(const CommandSpec& spec, ReplyWriter& writer) {
       !spec.keys.are_streams && (spec.keys.count_at == 0 || spec.keys.first < spec.keys.count_at);
   writer.integer(is_range ? spec.keys.first : 0);
   writer.integer(is_range ? spec.keys.last : 0);
-  writer.integer(is_range ? spec.keys.step : 0);
+  writer.integer(is_range ? spec.keys.stride : 0);
   write_names(acl_categories(spec), "@", writer);
   const std::vector<std::string_view> tips = split_words(spec.tips);
   writer.set(tips.size());

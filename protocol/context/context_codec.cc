@@ -87,19 +87,20 @@ class ContextCodec::Crypto {
     }
     char cluster[sizeof cluster_id_];
     store_le(cluster, cluster_id_);
-    const Hmac::Digest whole = signer->hmac.digest({{cluster, sizeof cluster}, bytes});
-    std::memcpy(tag->data(), whole.data(), kTagBytes);
+    const Hmac::Digest full_digest = signer->hmac.digest({{cluster, sizeof cluster}, bytes});
+    std::memcpy(tag->data(), full_digest.data(), kTagBytes);
     return true;
   }
 
   KeyDigest digest_key(std::string_view key) {
-    unsigned char whole[32];
+    unsigned char full_digest[32];
     unsigned size = 0;
     require(EVP_DigestInit_ex2(digest_context_.get(), digest_.get(), nullptr) == 1 &&
             EVP_DigestUpdate(digest_context_.get(), key.data(), key.size()) == 1 &&
-            EVP_DigestFinal_ex(digest_context_.get(), whole, &size) == 1 && size == sizeof whole);
+            EVP_DigestFinal_ex(digest_context_.get(), full_digest, &size) == 1 &&
+            size == sizeof full_digest);
     KeyDigest result;
-    std::memcpy(result.data(), whole, result.size());
+    std::memcpy(result.data(), full_digest, result.size());
     return result;
   }
 

@@ -56,10 +56,11 @@ Hmac::Digest Hmac::digest(std::initializer_list<std::string_view> parts) {
   for (const std::string_view part : parts) {
     require(EVP_MAC_update(mac, as_unsigned(part), part.size()) == 1);
   }
-  Digest whole;
+  Digest full_digest;
   size_t size = 0;
-  require(EVP_MAC_final(mac, whole.data(), &size, whole.size()) == 1 && size == whole.size());
-  return whole;
+  require(EVP_MAC_final(mac, full_digest.data(), &size, full_digest.size()) == 1 &&
+          size == full_digest.size());
+  return full_digest;
 }
 
 bool same_bytes(std::string_view a, std::string_view b) {

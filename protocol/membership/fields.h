@@ -136,7 +136,7 @@ void tell(Io& io, typename Io::template Value<DocumentNumber>& number) {
 
 template <typename Io>
 void tell(Io& io, typename Io::template Value<Ballot>& ballot) {
-  io(ballot.round, ballot.node);
+  io(ballot.number, ballot.node);
 }
 
 }  // namespace kindred::membership_codec

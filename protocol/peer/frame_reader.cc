@@ -66,18 +66,18 @@ FrameStatus FrameReader::next(Frame* frame) {
   if (received.size() < frame_bytes_) {
     return FrameStatus::kNeedMore;
   }
-  const std::string_view whole = received.substr(0, frame_bytes_ - tag_bytes);
-  if (!frame_checksum_holds(whole)) {
+  const std::string_view untagged = received.substr(0, frame_bytes_ - tag_bytes);
+  if (!frame_checksum_holds(untagged)) {
     return fail(FrameError::kBadChecksum);
   }
-  if (mac_ && !mac_->accepts_next(whole, received.substr(whole.size(), tag_bytes))) {
+  if (mac_ && !mac_->accepts_next(untagged, received.substr(untagged.size(), tag_bytes))) {
     return fail(FrameError::kBadTag);
   }
   if (is_foreign(header_, cluster_id_)) {
     return fail(FrameError::kForeignCluster);
   }
   frame->header = header_;
-  frame->payload = whole.substr(kFrameHeaderBytes);
+  frame->payload = untagged.substr(kFrameHeaderBytes);
   begin_ += frame_bytes_;
   frame_bytes_ = 0;
   return FrameStatus::kFrame;

@@ -27,9 +27,9 @@ std::string_view view(const std::array<char, 32>& nonce) {
 FrameMac::Tag FrameMac::next_tag(std::string_view frame) {
   char sequence[sizeof sequence_];
   store_le(sequence, sequence_++);
-  const Hmac::Digest whole = hmac_.digest({{sequence, sizeof sequence}, frame});
+  const Hmac::Digest full_digest = hmac_.digest({{sequence, sizeof sequence}, frame});
   Tag tag;
-  std::memcpy(tag.data(), whole.data(), tag.size());
+  std::memcpy(tag.data(), full_digest.data(), tag.size());
   return tag;
 }
 

@@ -112,7 +112,7 @@ size_t variable_bytes(const Fetch& message) {
 char* store_body(char* to, const Fetch& message) {
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);
-  to = store_le(to, static_cast<uint8_t>((message.whole_state ? fetch_flag::kWholeState : 0) |
+  to = store_le(to, static_cast<uint8_t>((message.full_state ? fetch_flag::kFullState : 0) |
                                          (message.from_hints ? fetch_flag::kFromHints : 0) |
                                          (message.ended_ms != 0 ? fetch_flag::kTellsEnd : 0)));
   if (message.ended_ms != 0) {

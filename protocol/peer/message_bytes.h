@@ -54,10 +54,10 @@ inline constexpr uint8_t kHint = 2;  // the target's id follows
 inline constexpr uint8_t kAll = 3;
 }  // namespace replicate_flag
 namespace fetch_flag {
-inline constexpr uint8_t kWholeState = 1;
+inline constexpr uint8_t kFullState = 1;
 inline constexpr uint8_t kFromHints = 2;
 inline constexpr uint8_t kTellsEnd = 4;
-inline constexpr uint8_t kAll = kWholeState | kFromHints | kTellsEnd;
+inline constexpr uint8_t kAll = kFullState | kFromHints | kTellsEnd;
 }  // namespace fetch_flag
 
 /// Bits of the flag byte of an outcome, and of a replica's report in it.

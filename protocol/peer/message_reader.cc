@@ -206,7 +206,7 @@ bool MessageReader::read_fetch(ByteReader& body) {
   message.id = body.u64();
   message.epoch = body.varint();
   const uint8_t flags = read_flags(body, fetch_flag::kAll);
-  message.whole_state = (flags & fetch_flag::kWholeState) != 0;
+  message.full_state = (flags & fetch_flag::kFullState) != 0;
   message.from_hints = (flags & fetch_flag::kFromHints) != 0;
   message.ended_ms = (flags & fetch_flag::kTellsEnd) != 0 ? body.u64() : 0;
   message.key = key_of(body.rest());

@@ -8,8 +8,9 @@
 namespace kindred {
 
 // A block begins with kHeadRoomBytes of nothing: a value that was passed on becomes a record there.
-Frame frame_in(ByteBlock& whole) {
-  const std::string_view bytes(whole.data() + kHeadRoomBytes, whole.size() - kHeadRoomBytes);
+Frame frame_in(ByteBlock& assembled) {
+  const std::string_view bytes(assembled.data() + kHeadRoomBytes,
+                               assembled.size() - kHeadRoomBytes);
   Frame frame;
   // It was read before the first part was taken.
   static_cast<void>(read_frame_header(bytes, kFramePayloadBytesMax, &frame.header));

@@ -13,7 +13,7 @@
 namespace kindred {
 
 /// The frame that PartReader::take() gave.
-[[nodiscard]] Frame frame_in(ByteBlock& whole);
+[[nodiscard]] Frame frame_in(ByteBlock& assembled);
 
 /// Assembles a large frame from its parts. What it costs is spread over them: no step copies or
 /// checks more than a part, and the assembled frame can be handed on without a copy. Parts come in

@@ -342,9 +342,9 @@ uint64_t FileReader::length() {
 
 void FileReader::skip(uint64_t size) {
   while (size > 0 && (at_ < end_ || refill())) {
-    const auto step = static_cast<size_t>(std::min<uint64_t>(size, end_ - at_));
-    at_ += step;
-    size -= step;
+    const auto piece = static_cast<size_t>(std::min<uint64_t>(size, end_ - at_));
+    at_ += piece;
+    size -= piece;
   }
 }
 

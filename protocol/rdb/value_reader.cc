@@ -38,14 +38,14 @@ double binary_score(FieldReader& fields) {
 class CollectionReader {
  public:
   CollectionReader(uint8_t type, FieldReader& fields, Budget budget, Contents* contents)
-      : fields_(fields), budget_(budget), contents_(contents), step_(has_values(type) ? 2 : 1) {
+      : fields_(fields), budget_(budget), contents_(contents), stride_(has_values(type) ? 2 : 1) {
     contents_->type = type;
   }
 
   // Each takes a form of value.
 
   void take_strings() {
-    for (uint64_t left = fields_.count() * step_; left > 0 && fields_.ok(); --left) {
+    for (uint64_t left = fields_.count() * stride_; left > 0 && fields_.ok(); --left) {
       add(fields_.string());
     }
   }
@@ -57,7 +57,7 @@ class CollectionReader {
   void take_packed() {
     Reader items(fields_.string());
     while (const auto item = items.next()) {
-      if (contents_->type == kTypeSortedSet && count_ % step_ == 1) {
+      if (contents_->type == kTypeSortedSet && count_ % stride_ == 1) {
         add_score(parse_double(*item).value_or(std::nan("")));
       } else {
         add(*item);
@@ -92,7 +92,7 @@ class CollectionReader {
 
   /// As the last call. Redis has no empty collections either.
   void finish() {
-    if (count_ == 0 || count_ % step_ != 0) {
+    if (count_ == 0 || count_ % stride_ != 0) {
       fields_.fail(Flaw::kMalformed);
     }
   }
@@ -105,7 +105,7 @@ class CollectionReader {
     }
   }
   void add(std::string_view item) {
-    const bool is_next = count_ % step_ == 0;
+    const bool is_next = count_ % stride_ == 0;
     if (fields_.ok() && (!is_next || budget_.take_element(fields_)) &&
         budget_.take_bytes(item.size(), fields_)) {
       contents_->items.add(item);
@@ -122,7 +122,7 @@ class CollectionReader {
   FieldReader& fields_;
   Budget budget_;
   Contents* contents_;
-  size_t step_;
+  size_t stride_;
   size_t count_ = 0;
 };
 

@@ -62,14 +62,14 @@ void write_moves(ByteWriter& writer, const std::vector<Move>& moves) {
 }
 
 /// Neighbours mostly changed in the same epoch: written as runs.
-void write_steps(ByteWriter& writer, const std::vector<uint64_t>& steps) {
-  for (size_t begin = 0; begin < steps.size();) {
+void write_epochs(ByteWriter& writer, const std::vector<uint64_t>& epochs) {
+  for (size_t begin = 0; begin < epochs.size();) {
     size_t end = begin + 1;
-    while (end < steps.size() && steps[end] == steps[begin]) {
+    while (end < epochs.size() && epochs[end] == epochs[begin]) {
       ++end;
     }
     writer.varint(end - begin);
-    writer.u64(steps[begin]);
+    writer.u64(epochs[begin]);
     begin = end;
   }
   writer.varint(0);
@@ -231,18 +231,18 @@ std::vector<Move> read_moves(ByteReader& reader) {
   return moves;
 }
 
-std::vector<uint64_t> read_steps(ByteReader& reader, size_t partition_count) {
-  std::vector<uint64_t> steps;
+std::vector<uint64_t> read_epochs(ByteReader& reader, size_t partition_count) {
+  std::vector<uint64_t> epochs;
   for (uint64_t run = reader.varint(); reader.ok() && run != 0; run = reader.varint()) {
     const uint64_t epoch = reader.u64();
-    const bool joins_last = !steps.empty() && steps.back() == epoch;
-    if (run > partition_count - steps.size() || joins_last) {
+    const bool joins_last = !epochs.empty() && epochs.back() == epoch;
+    if (run > partition_count - epochs.size() || joins_last) {
       reader.fail();
       return {};
     }
-    steps.insert(steps.end(), run, epoch);
+    epochs.insert(epochs.end(), run, epoch);
   }
-  return steps;
+  return epochs;
 }
 
 std::vector<StagedChange> read_staged(ByteReader& reader) {
@@ -351,7 +351,7 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
     }
   }
   cluster->moves = read_moves(reader);
-  cluster->epochs = read_steps(reader, partition_count);
+  cluster->epochs = read_epochs(reader, partition_count);
   cluster->staged = read_staged(reader);
   cluster->ancestors = read_ancestors(reader);
   if (version == kVersionWithoutKeyspaces) {
@@ -416,7 +416,7 @@ void encode_cluster(const ClusterDocument& cluster, std::string* out) {
     writer.u8(member.is_leaving ? kMemberIsLeaving : 0);
   }
   write_moves(writer, cluster.moves);
-  write_steps(writer, cluster.epochs);
+  write_epochs(writer, cluster.epochs);
   write_staged(writer, cluster.staged);
   write_ancestors(writer, cluster.ancestors);
   write_keyspaces(writer, cluster.keyspaces);

@@ -30,7 +30,7 @@ class LargeBulk {
   size_t size() const { return size_; }
   size_t length() const { return length_; }
   size_t capacity_bytes() const { return block_->size(); }
-  bool is_whole() const { return size_ == length_; }
+  bool is_complete() const { return size_ == length_; }
 
   // Room for more, never none; not once it is complete.
   [[nodiscard]] std::span<char> writable() {

@@ -100,7 +100,7 @@ void RequestParser::begin_apart() {
 
 // False where some of it, or of its line end, is still to come.
 [[gnu::noinline]] bool RequestParser::finish_apart() {
-  if (!arriving_->is_whole() || end_ - pos_ < 2) {
+  if (!arriving_->is_complete() || end_ - pos_ < 2) {
     return false;
   }
   args_.push_back(apart_.emplace_back(arriving_->value()).bytes());
@@ -206,24 +206,24 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
     return failure_;
   }
   for (;;) {
-    Step step;
+    Advance advance;
     if (args_left_ == 0) {
       begin_ = pos_;
       if (pos_ == end_) {
         return ParseStatus::kNeedMore;
       }
       args_.clear();
-      step = buffer_[pos_] == '*' ? parse_multibulk_length() : parse_inline();
+      advance = buffer_[pos_] == '*' ? parse_multibulk_length() : parse_inline();
     } else {
-      step = !arriving_ || finish_apart() ? Step::kDone : Step::kNeedMore;
+      advance = !arriving_ || finish_apart() ? Advance::kDone : Advance::kNeedMore;
     }
-    if (step == Step::kDone && args_left_ > 0) {
-      step = parse_multibulk();
+    if (advance == Advance::kDone && args_left_ > 0) {
+      advance = parse_multibulk();
     }
-    if (step == Step::kNeedMore) {
+    if (advance == Advance::kNeedMore) {
       return wait_for_more();
     }
-    if (step == Step::kFailed) {
+    if (advance == Advance::kFailed) {
       return refuse();
     }
     if (!args_.empty()) {
@@ -263,11 +263,11 @@ ParseStatus RequestParser::wait_for_more() {
   return ParseStatus::kNeedMore;
 }
 
-[[gnu::noinline]] RequestParser::Step RequestParser::fail(std::string_view text) {
+[[gnu::noinline]] RequestParser::Advance RequestParser::fail(std::string_view text) {
   error_text_ = "ERR Protocol error: ";
   error_text_ += text;
   failure_ = ParseStatus::kError;
-  return Step::kFailed;
+  return Advance::kFailed;
 }
 
 [[gnu::noinline]] ParseStatus RequestParser::close_silently(std::string_view reason) {
@@ -287,7 +287,7 @@ ParseStatus RequestParser::wait_for_more() {
                                   std::to_string(limits_.query_buffer_limit));
 }
 
-[[gnu::noinline]] RequestParser::Step RequestParser::parse_inline() {
+[[gnu::noinline]] RequestParser::Advance RequestParser::parse_inline() {
   char* const line = buffer_.get() + pos_;
   // A line is over-long when its first 64 KiB + 1 bytes hold no line feed, even if one follows in
   // the same read: the verdict must not depend on how the bytes were cut.
@@ -306,7 +306,7 @@ ParseStatus RequestParser::wait_for_more() {
       return fail("too big inline request");
     }
     scanned_ = hidden ? 0 : window;
-    return Step::kNeedMore;
+    return Advance::kNeedMore;
   }
   scanned_ = 0;
   size_t length = static_cast<size_t>(feed - line);
@@ -314,41 +314,41 @@ ParseStatus RequestParser::wait_for_more() {
   if (length > 0 && line[length - 1] == '\r') {
     --length;
   }
-  return split_inline_request(line, length, args_) ? Step::kDone
+  return split_inline_request(line, length, args_) ? Advance::kDone
                                                    : fail("unbalanced quotes in request");
 }
 
 // Finds the line that starts at pos_: `length` is the offset of its '\r', which with one byte more
 // is in the buffer. kFailed, without a text, if the line is longer than a header may be.
-RequestParser::Step RequestParser::find_header_end(size_t& length) {
+RequestParser::Advance RequestParser::find_header_end(size_t& length) {
   const char* const line = buffer_.get() + pos_;
   const size_t available = end_ - pos_;
   const size_t window = std::min(available, kMaxLineBytes + 1);
   const auto* end = static_cast<const char*>(std::memchr(line + scanned_, '\r', window - scanned_));
   if (end == nullptr) {
     scanned_ = window;
-    return window > kMaxLineBytes ? Step::kFailed : Step::kNeedMore;
+    return window > kMaxLineBytes ? Advance::kFailed : Advance::kNeedMore;
   }
   length = static_cast<size_t>(end - line);
-  return length + 2 <= available ? Step::kDone : Step::kNeedMore;
+  return length + 2 <= available ? Advance::kDone : Advance::kNeedMore;
 }
 
-[[gnu::noinline]] RequestParser::Step RequestParser::parse_length_line(int64_t& value) {
+[[gnu::noinline]] RequestParser::Advance RequestParser::parse_length_line(int64_t& value) {
   const char* const line = buffer_.get() + pos_;
   size_t length = 0;
-  const Step step = find_header_end(length);
-  if (step != Step::kDone) {
-    return step;
+  const Advance advance = find_header_end(length);
+  if (advance != Advance::kDone) {
+    return advance;
   }
   scanned_ = 0;
   pos_ += length + 2;
   // What is no number becomes one that every caller refuses.
   const std::string_view digits = std::string_view(line, length).substr(length > 0 ? 1 : 0);
   value = parse_int64(digits).value_or(INT64_MAX);
-  return Step::kDone;
+  return Advance::kDone;
 }
 
-RequestParser::Step RequestParser::parse_multibulk_length() {
+RequestParser::Advance RequestParser::parse_multibulk_length() {
   int64_t count = 0;
   const char* const line = buffer_.get() + pos_;
   const char* const behind = end_ - pos_ >= static_cast<size_t>(kShortHeaderWindow)
@@ -358,9 +358,9 @@ RequestParser::Step RequestParser::parse_multibulk_length() {
     pos_ += static_cast<size_t>(behind - line);
     scanned_ = 0;
   } else {
-    const Step step = parse_length_line(count);
-    if (step != Step::kDone) {
-      return step == Step::kFailed ? fail("too big mbulk count string") : step;
+    const Advance advance = parse_length_line(count);
+    if (advance != Advance::kDone) {
+      return advance == Advance::kFailed ? fail("too big mbulk count string") : advance;
     }
   }
   if (count > INT_MAX) {
@@ -371,19 +371,19 @@ RequestParser::Step RequestParser::parse_multibulk_length() {
   }
   args_left_ = std::max<int64_t>(count, 0);
   bulk_length_ = -1;
-  return Step::kDone;
+  return Advance::kDone;
 }
 
-[[gnu::noinline]] RequestParser::Step RequestParser::parse_bulk_length(int64_t& length) {
+[[gnu::noinline]] RequestParser::Advance RequestParser::parse_bulk_length(int64_t& length) {
   if (pos_ == end_) {
-    return Step::kNeedMore;
+    return Advance::kNeedMore;
   }
   const char type = buffer_[pos_];
-  const Step step = parse_length_line(length);
-  if (step == Step::kNeedMore) {
-    return step;
+  const Advance advance = parse_length_line(length);
+  if (advance == Advance::kNeedMore) {
+    return advance;
   }
-  if (step == Step::kFailed) {
+  if (advance == Advance::kFailed) {
     return fail("too big bulk count string");
   }
   if (type != '$') {
@@ -397,10 +397,10 @@ RequestParser::Step RequestParser::parse_multibulk_length() {
   if (!authenticated_ && length > kUnauthenticatedBulkBytes) {
     return fail("unauthenticated bulk length");
   }
-  return Step::kDone;
+  return Advance::kDone;
 }
 
-RequestParser::Step RequestParser::parse_multibulk() {
+RequestParser::Advance RequestParser::parse_multibulk() {
   const char* const buffer = buffer_.get();
   const char* const end = buffer + end_;
   const char* at = buffer + pos_;
@@ -418,11 +418,11 @@ RequestParser::Step RequestParser::parse_multibulk() {
         scanned_ = 0;
       } else {
         pos_ = static_cast<size_t>(at - buffer);
-        const Step step = parse_bulk_length(length);
-        if (step != Step::kDone) {
+        const Advance advance = parse_bulk_length(length);
+        if (advance != Advance::kDone) {
           bulk_length_ = -1;
           args_left_ = args_left;
-          return step;
+          return advance;
         }
         at = buffer + pos_;
       }
@@ -431,7 +431,7 @@ RequestParser::Step RequestParser::parse_multibulk() {
       bulk_length_ = length;
       args_left_ = args_left;
       pos_ = static_cast<size_t>(at - buffer);
-      return Step::kNeedMore;
+      return Advance::kNeedMore;
     }
     args_.emplace_back(at, static_cast<size_t>(length));
     at += length + 2;
@@ -439,7 +439,7 @@ RequestParser::Step RequestParser::parse_multibulk() {
   bulk_length_ = -1;
   args_left_ = 0;
   pos_ = static_cast<size_t>(at - buffer);
-  return Step::kDone;
+  return Advance::kDone;
 }
 
 }  // namespace kindred

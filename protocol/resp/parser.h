@@ -86,16 +86,16 @@ class RequestParser {
   void shrink_idle(size_t retain_bytes = 0);
 
  private:
-  enum class Step : uint8_t { kDone, kNeedMore, kFailed };
+  enum class Advance : uint8_t { kDone, kNeedMore, kFailed };
 
-  Step parse_inline();
-  Step parse_multibulk();
-  Step parse_multibulk_length();
-  Step parse_bulk_length(int64_t& length);
+  Advance parse_inline();
+  Advance parse_multibulk();
+  Advance parse_multibulk_length();
+  Advance parse_bulk_length(int64_t& length);
   // Reads "<type><decimal>\r\n" at pos_ and moves behind it; kFailed (too long) carries no text.
-  Step parse_length_line(int64_t& value);
-  Step find_header_end(size_t& length);
-  Step fail(std::string_view text);
+  Advance parse_length_line(int64_t& value);
+  Advance find_header_end(size_t& length);
+  Advance fail(std::string_view text);
   ParseStatus close_silently(std::string_view reason);
   ParseStatus close_too_long();
   ParseStatus finish_request(Request& request);
@@ -105,7 +105,7 @@ class RequestParser {
   bool holds_rest_of_bulk() const;
   size_t wanted_capacity(size_t min_bytes) const;
   void relocate(size_t capacity);
-  bool reads_apart() const { return arriving_ && !arriving_->is_whole(); }
+  bool reads_apart() const { return arriving_ && !arriving_->is_complete(); }
   void begin_apart();
   bool finish_apart();
   void forget_apart();

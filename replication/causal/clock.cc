@@ -16,10 +16,10 @@ Stamp HybridClock::next(uint64_t now_ms, Stamp above) {
     return 0;
   }
   Stamp stamp = std::max({last_ + 1, stamp_at_ms(now_ms), above + 1});
-  if (stamp > std::numeric_limits<Stamp>::max() - kStampStep) {
+  if (stamp > std::numeric_limits<Stamp>::max() - kStampSpacing) {
     return 0;
   }
-  stamp = (stamp + kStampStep - 1) / kStampStep * kStampStep;
+  stamp = (stamp + kStampSpacing - 1) / kStampSpacing * kStampSpacing;
   // A stored stamp far in the future is stamped over for its own key, but does not drag the clock:
   // the actor's stamps for one key still grow, because the next state holds this one.
   if (stamp_unix_ms(stamp) <= now_ms + kJumpMsMax) {

@@ -16,7 +16,7 @@ using Stamp = uint64_t;
 inline constexpr unsigned kStampCounterBits = 16;
 /// New stamps are multiples of this. What lies between is free for writes that go on from one that
 /// was agreed on; older stamps may be anything.
-inline constexpr Stamp kStampStep = 64;
+inline constexpr Stamp kStampSpacing = 64;
 
 /// Unix milliseconds (cluster clock) at which `stamp` was issued.
 constexpr uint64_t stamp_unix_ms(Stamp stamp) {

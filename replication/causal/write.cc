@@ -129,10 +129,10 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
   drop_registers_under_floor(state);
 }
 
-void apply_restamp(State& state, const CausalContext& first_round, const Dot& dot,
+void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version) {
-  erase_siblings(
-      state, [&first_round](const Sibling& sibling) { return first_round.covers(sibling.dot); });
+  erase_siblings(state,
+                 [&first_try](const Sibling& sibling) { return first_try.covers(sibling.dot); });
   state.context.raise(dot.actor, dot.stamp);
   state.floor = std::max(state.floor, dot);
   if (version != nullptr) {

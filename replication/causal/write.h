@@ -45,8 +45,8 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
 void apply_register(State& state, const Dot& dot, const NewVersion* version);
 
 /// A register write again under a higher dot, covering what the first try covered
-/// (`first_round`: the state's context just after the first write), no more.
-void apply_restamp(State& state, const CausalContext& first_round, const Dot& dot,
+/// (`first_try`: the state's context just after the first write), no more.
+void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version);
 
 /// What a command leaves of a key that is, or becomes, a collection.

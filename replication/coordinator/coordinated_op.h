@@ -56,7 +56,7 @@ struct ReadState {
     };
     NodeId node = 0;
     Status status = Status::kWaiting;
-    bool whole_state = false;
+    bool full_state = false;
     bool is_fallback = false;
     bool is_empty = false;  // a fallback without a hint
     Digest digest = 0;
@@ -75,9 +75,9 @@ struct ReadState {
   /// Of a large collection, what this node's copy answered when the read began: it stands if the
   /// others hold the same.
   std::unique_ptr<Outcome> answer;
-  bool wants_whole = false;   // they did not: their states are merged
-  uint64_t passed_on_ms = 0;  // by the clock of the node that passed it on; 0: none did
-  uint64_t ended_ms = 0;      // Fetch::ended_ms
+  bool wants_full_states = false;  // they did not: their states are merged
+  uint64_t passed_on_ms = 0;       // by the clock of the node that passed it on; 0: none did
+  uint64_t ended_ms = 0;           // Fetch::ended_ms
 
   void forget_answers() {
     answer.reset();
@@ -225,7 +225,7 @@ struct CoordinatedOp {
     modified.clear();
     batch = nullptr;
     forget_answers();
-    read.wants_whole = false;
+    read.wants_full_states = false;
     read.passed_on_ms = read.ended_ms = 0;
     write.dot = Dot{};
     write.highest = Dot{};

@@ -92,7 +92,7 @@ void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<
       states[i] = excerpt.state();
       *requests = requests->first(fitting);
     } else {
-      states[i] = large->whole();
+      states[i] = large->full_state();
     }
     before[i].read.reserve(states[i].siblings.size());
     for (const Sibling& sibling : states[i].siblings) {

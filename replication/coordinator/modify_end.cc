@@ -117,7 +117,7 @@ void ModifyBatches::repair_outrun(const Batch& batch, Now now) {
     return;
   }
   parts_.loads.load(keys_of(batch), now,
-                    [this, step = batch.epoch,
+                    [this, epoch = batch.epoch,
                      nodes = std::vector<NodeId>(batch.outrun.begin(), batch.outrun.end())](
                         LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held, Now) {
                       if (status != LoadStatus::kLoaded) {
@@ -128,7 +128,7 @@ void ModifyBatches::repair_outrun(const Batch& batch, Now now) {
                           continue;  // they took the change in
                         }
                         Replicate repair;
-                        repair.epoch = step;
+                        repair.epoch = epoch;
                         repair.rounds = core_.rounds(keys[i].partition);
                         repair.key = keys[i];
                         repair.record = core_.ports.encode(keys[i], held[i].state);
@@ -147,7 +147,7 @@ void ModifyBatches::repair_outrun(const Batch& batch, Now now) {
 void ModifyBatches::keep_hints(const Batch& batch, NodeId target, Now now) {
   parts_.loads.load(
       keys_of(batch), now,
-      [this, target, step = batch.epoch, durability = durability_of(batch)](
+      [this, target, epoch = batch.epoch, durability = durability_of(batch)](
           LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held, Now later) {
         if (status != LoadStatus::kLoaded) {
           core_.metrics.hints_refused += keys.size();
@@ -159,7 +159,7 @@ void ModifyBatches::keep_hints(const Batch& batch, NodeId target, Now now) {
           }
           const Value record = core_.encode_to_keep(keys[i], held[i].state);
           Replicate hint;
-          hint.epoch = step;
+          hint.epoch = epoch;
           hint.rounds = core_.rounds(keys[i].partition);
           hint.key = keys[i];
           hint.key.hint_for = target;

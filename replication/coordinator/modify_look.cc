@@ -26,7 +26,7 @@ Stamp stamps_for_elements(std::span<CoordinatedOp* const> requests) {
     if (const auto write = element_write_of(request->operation); write) {
       stamps += write->arguments + 1;
     } else if (request->operation.modification == Modification::kTransaction) {
-      stamps = std::max(stamps, kStampStep - 1);  // nobody else's stamps lie there
+      stamps = std::max(stamps, kStampSpacing - 1);  // nobody else's stamps lie there
     }
   }
   return KINDRED_BUG(elements_without_gap) ? 0 : stamps;

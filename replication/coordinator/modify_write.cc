@@ -68,17 +68,17 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
     batch.keys[i].has_changed =
         keys.size() > 1 && !batch.asked.empty() && held[i].digest() != batch.keys[i].digest;
     if (held[i].large != nullptr) [[unlikely]] {
-      HeldKey whole = held[i];
+      HeldKey in_full = held[i];
       Batch::Key& key = batch.keys[i];
       if (key.has_seen || !core_.shared_skills(partition).changes) {
-        whole.take_whole();
+        in_full.take_full_state();
       }
       // Who asked for it may be behind this copy, as long as a large state is on its way there.
       key.has_seen =
-          key.has_seen && !(includes(whole.state, key.seen) &&
-                            know_other_writers(key.known, whole.state.context, batch.dot.actor));
+          key.has_seen && !(includes(in_full.state, key.seen) &&
+                            know_other_writers(key.known, in_full.state.context, batch.dot.actor));
       if (key.has_seen || !core_.shared_skills(partition).changes) {
-        held[i] = std::move(whole);
+        held[i] = std::move(in_full);
       }
     }
     before[i].large = held[i].large;
@@ -334,7 +334,7 @@ void ModifyBatches::send_again(Batch& batch, Now now) {
         }
         std::vector<KeyWrite> writes;
         for (size_t i = 0; i < keys.size(); ++i) {
-          held[i].take_whole();
+          held[i].take_full_state();
           // A copy refuses an empty state, and with it all others.
           if (!held[i].state.never_written() || (writes.empty() && i + 1 == keys.size())) {
             writes.emplace_back().key = keys[i];

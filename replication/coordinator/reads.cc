@@ -24,8 +24,8 @@ constexpr uint64_t kSilentAtP99s = 4;
 /// A streaming estimate of the 99th percentile (Ma, Muthukrishnan, Sandler 2013, "frugal"): goes
 /// up 99 times as far as it goes down.
 void learn_p99(double* estimate_us, double sample_us) {
-  const double step = std::max(1.0, *estimate_us * 0.01);
-  *estimate_us += sample_us > *estimate_us ? step * 0.99 : -step * 0.01;
+  const double nudge = std::max(1.0, *estimate_us * 0.01);
+  *estimate_us += sample_us > *estimate_us ? nudge * 0.99 : -nudge * 0.01;
 }
 
 bool waits_for(const ReadState& read, ReadState::Asked::Status status) {
@@ -84,7 +84,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
 /// Of a large collection only the answer is kept, not the state. False where it is none, or a part
 /// of it does not do.
 [[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
-  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_whole;
+  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states;
   const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
@@ -200,7 +200,7 @@ bool Reads::ask_once(Op& op, NodeId node, bool is_fallback) {
   }
   Asked entry;
   entry.node = node;
-  entry.whole_state = op.kind == OpKind::kExplain;
+  entry.full_state = op.kind == OpKind::kExplain;
   entry.is_fallback = is_fallback;
   op.read.asked.push_back(entry);
   ask(op, op.read.asked.back());
@@ -213,7 +213,7 @@ void Reads::ask(Op& op, Asked& asked) {
   fetch.id = op.id;
   fetch.epoch = op.epoch;
   fetch.key = op.key.ref();
-  fetch.whole_state = asked.whole_state;
+  fetch.full_state = asked.full_state;
   fetch.from_hints = asked.is_fallback;
   if (op.read.ended_ms != 0 && core_.skills_of(asked.node).proposals) [[unlikely]] {
     fetch.ended_ms = op.read.ended_ms;
@@ -351,24 +351,24 @@ void Reads::on_due(Op& op, Now now) {
     }
   } else if (reply.has_record && read.answer != nullptr) {
     if (!is_written_since(*op, reply)) {
-      read.wants_whole = true;
+      read.wants_full_states = true;
       return begin_again(*op, now);
     }
     asked->status = Asked::Status::kDone;
     read.acks.add(ack_of(*op, *asked));
   } else if (reply.has_record) {
     take_state(*op, *asked, reply);
-  } else if (asked->whole_state) {
+  } else if (asked->full_state) {
     return;  // an answer to the digest question, overtaken
   } else if (reply.digest == read.local_digest || KINDRED_BUG(digest_ignores_siblings)) {
     asked->status = Asked::Status::kDone;
     asked->digest = read.local_digest;
     read.acks.add(ack_of(*op, *asked));
   } else if (read.answer != nullptr && is_as_answered(*op)) {
-    read.wants_whole = true;
+    read.wants_full_states = true;
     return begin_again(*op, now);
   } else {
-    asked->whole_state = true;
+    asked->full_state = true;
     return ask(*op, *asked);
   }
   judge(*op, now);

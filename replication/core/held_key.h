@@ -15,9 +15,9 @@ struct HeldKey {
   Dot highest_dot() const { return large != nullptr ? large->highest_dot() : state.highest_dot(); }
   LiveMark mark() const;
   /// Makes all of it a state.
-  void take_whole() {
+  void take_full_state() {
     if (large != nullptr) {
-      state = large->whole();
+      state = large->full_state();
       large = nullptr;
     }
   }

@@ -15,15 +15,15 @@ namespace {
 /// first generation, so that epochs stay short on the wire.
 constexpr unsigned kGenerationShift = 48;
 
-[[gnu::noinline]] LoadStatus load_whole(const Collection& held, State* state) {
-  *state = held.whole();
+[[gnu::noinline]] LoadStatus load_full_state(const Collection& held, State* state) {
+  *state = held.full_state();
   return LoadStatus::kLoaded;
 }
 
 [[gnu::always_inline]] inline LoadStatus try_load_copy(ShardCore& core, const KeyRef& key,
                                                        State* state) {
   if (const Collection* held = core.large_keys.find(key); held != nullptr) [[unlikely]] {
-    return load_whole(*held, state);
+    return load_full_state(*held, state);
   }
   const LoadStatus status = core.ports.try_load(key, state);
   if (status == LoadStatus::kLoaded) {
@@ -278,7 +278,7 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
   const Collection::Joined joined = collection.join(change);
   collection.raise(dot.actor, dot.stamp);
   if (collection.size() < config.large_elements_min / 2) {
-    const State left = collection.whole();
+    const State left = collection.full_state();
     return commit(key, before, live_mark(left), ports.encode(key, left), durability, token, now);
   }
   key_changes.note(key.hash);
@@ -445,20 +445,20 @@ bool ShardCore::awaits_decision(uint16_t partition) const {
 }
 
 void ShardCore::split_copy(uint16_t partition, uint16_t around) {
-  const Copy& whole = copies.at(around);
+  const Copy& parent = copies.at(around);
   Copy& part = copies.at(partition);
-  const bool is_held = whole.state != CopyState::kNone && whole.state != CopyState::kDeparting;
-  part.state = is_held && KINDRED_BUG(split_copy_is_whole) ? CopyState::kWhole : whole.state;
-  part.catches_up = whole.catches_up;
-  part.lacks_records = whole.lacks_records;
-  part.actor = whole.actor;
-  part.mark = whole.mark;
-  part.saved_mark = whole.saved_mark;
-  part.knows_round = whole.knows_round;
-  part.empties_to = whole.empties_to;
-  part.reaped = whole.reaped;
-  part.told = whole.told;
-  part.read_p99_us = whole.read_p99_us;
+  const bool is_held = parent.state != CopyState::kNone && parent.state != CopyState::kDeparting;
+  part.state = is_held && KINDRED_BUG(split_copy_is_whole) ? CopyState::kWhole : parent.state;
+  part.catches_up = parent.catches_up;
+  part.lacks_records = parent.lacks_records;
+  part.actor = parent.actor;
+  part.mark = parent.mark;
+  part.saved_mark = parent.saved_mark;
+  part.knows_round = parent.knows_round;
+  part.empties_to = parent.empties_to;
+  part.reaped = parent.reaped;
+  part.told = parent.told;
+  part.read_p99_us = parent.read_p99_us;
 }
 
 uint64_t ShardCore::document_version() const {

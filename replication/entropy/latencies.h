@@ -21,24 +21,25 @@ class Latencies {
   void clear() { *this = Latencies(); }
 
  private:
-  static constexpr unsigned kStepBits = 3;  // 8 buckets an octave
-  static constexpr uint64_t kSteps = uint64_t{1} << kStepBits;
-  static constexpr size_t kBuckets = 30 * kSteps;
+  static constexpr unsigned kOctaveBits = 3;  // 8 buckets an octave
+  static constexpr uint64_t kBucketsAnOctave = uint64_t{1} << kOctaveBits;
+  static constexpr size_t kBuckets = 30 * kBucketsAnOctave;
 
   static size_t bucket_of(uint64_t us) {
-    if (us < kSteps) {
+    if (us < kBucketsAnOctave) {
       return us;
     }
-    const auto shift = static_cast<unsigned>(std::bit_width(us)) - 1 - kStepBits;
-    const size_t bucket = (size_t{shift} + 1) * kSteps + ((us >> shift) & (kSteps - 1));
+    const auto shift = static_cast<unsigned>(std::bit_width(us)) - 1 - kOctaveBits;
+    const size_t bucket =
+        (size_t{shift} + 1) * kBucketsAnOctave + ((us >> shift) & (kBucketsAnOctave - 1));
     return bucket < kBuckets ? bucket : kBuckets - 1;
   }
   static uint64_t end_of(size_t bucket) {
-    if (bucket < kSteps) {
+    if (bucket < kBucketsAnOctave) {
       return bucket;
     }
-    const auto shift = static_cast<unsigned>(bucket / kSteps - 1);
-    return ((kSteps + bucket % kSteps + 1) << shift) - 1;
+    const auto shift = static_cast<unsigned>(bucket / kBucketsAnOctave - 1);
+    return ((kBucketsAnOctave + bucket % kBucketsAnOctave + 1) << shift) - 1;
   }
 
   std::array<uint32_t, kBuckets> counts_{};

@@ -23,8 +23,8 @@ std::string lower(std::string_view word) {
 std::optional<uint64_t> number(std::string_view word, uint64_t most, uint64_t least = 1) {
   uint64_t value = 0;
   const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-  const bool is_whole = error == std::errc() && end == word.data() + word.size();
-  return is_whole && value >= least && value <= most ? std::optional(value) : std::nullopt;
+  const bool is_all_read = error == std::errc() && end == word.data() + word.size();
+  return is_all_read && value >= least && value <= most ? std::optional(value) : std::nullopt;
 }
 
 bool is_resolver_name(std::string_view name) {

@@ -20,7 +20,7 @@ int64_t median(std::vector<int64_t> values) {
 
 }  // namespace
 
-bool ClusterClock::end_round(std::span<const ClockReading> readings, std::size_t member_count) {
+bool ClusterClock::end_beat(std::span<const ClockReading> readings, std::size_t member_count) {
   const int64_t before_ms = setting_.offset_ms;
   const bool was_in_use = is_set_ || error_ms_ != 0;
   const bool is_heard = move_offset(readings, member_count);
@@ -79,10 +79,10 @@ int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
     setting_.base_ms = 0;
     return 0;
   }
-  const int64_t step_ms = setting_.step_ms(now);
+  const int64_t jump_ms = setting_.jump_ms(now);
   setting_.base_ms = static_cast<int64_t>(setting_.cluster_ms(now) - now.mono_us / 1000);
-  setting_.offset_ms -= step_ms;
-  return step_ms;
+  setting_.offset_ms -= jump_ms;
+  return jump_ms;
 }
 
 }  // namespace kindred

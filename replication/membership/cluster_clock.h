@@ -25,7 +25,7 @@ struct ClockSetting {
   int64_t base_ms = 0;    // the same less the monotonic clock; 0: the wall clock alone counts
 
   /// By how much the wall clock was set since this was made; 0: it was not.
-  int64_t step_ms(LocalTime now) const {
+  int64_t jump_ms(LocalTime now) const {
     const int64_t moved_ms = static_cast<int64_t>(std::min(now.unix_ms, kUnixMsMax)) + offset_ms -
                              static_cast<int64_t>(now.mono_us / 1000) - base_ms;
     return base_ms != 0 && std::abs(moved_ms) > kSetMs ? moved_ms : 0;
@@ -33,7 +33,7 @@ struct ClockSetting {
   uint64_t cluster_ms(LocalTime now) const {
     const auto wall_ms = static_cast<int64_t>(std::min(now.unix_ms, kUnixMsMax));
     return static_cast<uint64_t>(
-        std::clamp<int64_t>(wall_ms + offset_ms - step_ms(now), 0, kUnixMsMax));
+        std::clamp<int64_t>(wall_ms + offset_ms - jump_ms(now), 0, kUnixMsMax));
   }
 };
 
@@ -68,7 +68,7 @@ class ClusterClock {
   /// `member_count` includes this node. True where the offset changed. Nothing changes
   /// while fewer than a majority, or fewer than three clocks, are heard; but two of three that
   /// agree are enough.
-  bool end_round(std::span<const ClockReading> readings, std::size_t member_count);
+  bool end_beat(std::span<const ClockReading> readings, std::size_t member_count);
 
   /// Whether a beat has set the offset since the start.
   bool is_set() const { return is_set_; }

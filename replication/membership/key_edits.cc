@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kStepTaken = "ERR another node has taken this step";
+constexpr std::string_view kPhaseTaken = "ERR another node has taken this step";
 
 void list_databases(ClusterDocument* next) {
   std::vector<Database> all;
@@ -31,7 +31,7 @@ void drop_needless_list(ClusterDocument* next) {
 }
 
 /// A node that nobody waits for, and that has not heard of the edit, finds no quorum without it.
-void step_all_partitions(ClusterDocument* next) {
+void renew_all_epochs(ClusterDocument* next) {
   next->epochs.assign(next->ring.partition_count(), next->epoch);
 }
 
@@ -52,7 +52,7 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterDocument* next) {
   }
   if (is_news) {
     next->flush_stamp = std::max(stamp, next->flush_stamp + 1);
-    step_all_partitions(next);
+    renew_all_epochs(next);
   }
   drop_needless_list(next);
 }
@@ -69,7 +69,7 @@ std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& se
   next->databases[first].number = other;
   next->databases[second].number = one;
   drop_needless_list(next);
-  step_all_partitions(next);
+  renew_all_epochs(next);
   return {};
 }
 
@@ -88,7 +88,7 @@ std::string begin_regrouping(const Keyspaces& wanted, NodeId driver, ClusterDocu
 
 std::string give_up_regrouping(uint64_t since_epoch, ClusterDocument* next) {
   if (!is_at(next->regrouping, Regrouping::Phase::kClosing, since_epoch)) {
-    return std::string(kStepTaken);
+    return std::string(kPhaseTaken);
   }
   next->regrouping = {};
   return {};
@@ -96,22 +96,22 @@ std::string give_up_regrouping(uint64_t since_epoch, ClusterDocument* next) {
 
 std::string begin_carrying(uint64_t since_epoch, ClusterDocument* next) {
   if (!is_at(next->regrouping, Regrouping::Phase::kClosing, since_epoch)) {
-    return std::string(kStepTaken);
+    return std::string(kPhaseTaken);
   }
   next->regrouping.phase = Regrouping::Phase::kCarrying;
   std::swap(next->keyspaces, next->regrouping.other);
-  step_all_partitions(next);
+  renew_all_epochs(next);
   return {};
 }
 
 std::string end_regrouping(uint64_t since_epoch, ClusterDocument* next) {
   if (!is_at(next->regrouping, Regrouping::Phase::kCarrying, since_epoch)) {
-    return std::string(kStepTaken);
+    return std::string(kPhaseTaken);
   }
   next->regrouping = {};
   list_databases(next);
   ++next->flush_stamp;
-  step_all_partitions(next);
+  renew_all_epochs(next);
   return {};
 }
 

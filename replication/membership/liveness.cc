@@ -136,10 +136,10 @@ std::vector<ClockReading> Liveness::clock_readings() const {
   return readings;
 }
 
-void Liveness::note_clock_step(int64_t step_ms) {
+void Liveness::note_clock_jump(int64_t jump_ms) {
   for (std::optional<ClockReading>& reading : clock_readings_) {
     if (reading) {
-      reading->difference_ms -= step_ms;
+      reading->difference_ms -= jump_ms;
     }
   }
 }

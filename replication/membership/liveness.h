@@ -55,7 +55,7 @@ class Liveness {
   /// Wall clock of each member that is up and has answered since it turned up, less ours.
   std::vector<ClockReading> clock_readings() const;
   /// This machine's wall clock was set by so much.
-  void note_clock_step(int64_t step_ms);
+  void note_clock_jump(int64_t jump_ms);
   /// Whether each other member has told its clock or can't be reached, so that waiting brings no
   /// more.
   bool has_heard_clocks() const;

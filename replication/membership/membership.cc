@@ -99,7 +99,7 @@ void Membership::persisted(PersistToken token, LocalTime now) {
       if (phase_ == Phase::kStoringPromise) {
         phase_ = Phase::kFounding;
         synced_promise_ = record_.promised_to;
-        founding_round(now);
+        founding_beat(now);
       }
       return;
     case Storing::kFirstDocument:
@@ -140,9 +140,9 @@ void Membership::tick(LocalTime now) {
   }
   expire_sent_joins(now);  // a node may have become a member without the answer
   if (is_founding()) {
-    if (next_round_us_ <= now.mono_us) {
-      founding_round(now);
-      take_founding_step(now);
+    if (next_beat_us_ <= now.mono_us) {
+      founding_beat(now);
+      decide_founding(now);
     }
     return;
   }
@@ -153,8 +153,8 @@ void Membership::tick(LocalTime now) {
     std::vector<Flushes::Finished> finished;
     flushes_.expire(now.mono_us, &finished);
     report(finished);
-    if (next_round_us_ <= now.mono_us + kRoundEarlyUsMax) {
-      member_round(now);
+    if (next_beat_us_ <= now.mono_us + kBeatEarlyUsMax) {
+      member_beat(now);
     }
     await_time(now);
     if (progress_due_us_ <= now.mono_us) {
@@ -168,13 +168,13 @@ void Membership::tick(LocalTime now) {
 
 uint64_t Membership::next_deadline_us() const {
   if (is_founding()) {
-    return std::min(next_round_us_, next_sent_join_us());
+    return std::min(next_beat_us_, next_sent_join_us());
   }
   if (!is_running() || !is_member()) {
     return Liveness::kNever;
   }
-  const bool has_rounds = !liveness_.views().empty() || !unchecked_seeds_.empty();
-  return std::min({has_rounds ? next_round_us_ : Liveness::kNever, liveness_.next_deadline_us(),
+  const bool has_beats = !liveness_.views().empty() || !unchecked_seeds_.empty();
+  return std::min({has_beats ? next_beat_us_ : Liveness::kNever, liveness_.next_deadline_us(),
                    flushes_.next_deadline_us(), next_change_us(), next_proposal_us(),
                    next_admission_us(), next_sent_join_us(), progress_due_us_,
                    knows_time_ ? Liveness::kNever : time_awaited_until_us_});

@@ -63,11 +63,11 @@ struct MembershipMetrics {
 /// through MembershipPorts. Not thread-safe, one thread steps it; steps don't nest.
 class Membership {
  public:
-  static constexpr uint64_t kRoundUs = 500'000;
+  static constexpr uint64_t kBeatUs = 500'000;
   /// How long a node that has started waits for the clocks of others; see knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;
   /// A beat comes so much earlier where this node is awake anyway.
-  static constexpr uint64_t kRoundEarlyUsMax = kRoundUs / 2;
+  static constexpr uint64_t kBeatEarlyUsMax = kBeatUs / 2;
 
   /// `ports` outlives the machine.
   Membership(MembershipConfig config, MembershipPorts& ports);
@@ -113,7 +113,7 @@ class Membership {
   /// Call at next_deadline_us() or later; more calls do no harm.
   void tick(LocalTime now);
   /// On the clock of LocalTime::mono_us; Liveness::kNever where nothing is due. While nothing goes
-  /// wrong, there are two or three deadlines in kRoundUs.
+  /// wrong, there are two or three deadlines in kBeatUs.
   uint64_t next_deadline_us() const;
 
   /// 0 before start().
@@ -223,9 +223,9 @@ class Membership {
   void begin_identity();
   void resume_member(LocalTime now);
   void begin_founding(LocalTime now);
-  void founding_round(LocalTime now);
+  void founding_beat(LocalTime now);
   void say_hello(const Address& to, const Address& dialed, bool is_reply);
-  void take_founding_step(LocalTime now);
+  void decide_founding(LocalTime now);
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
   void found(std::vector<Member> members);
@@ -267,10 +267,10 @@ class Membership {
   void forget_former_members();
   void log_epoch(const ClusterDocument& before) const;
   void compare_version(const Address& from, const DocumentVersion& theirs, LocalTime now);
-  void member_round(LocalTime now);
+  void member_beat(LocalTime now);
   void check_seeds(LocalTime now);
   void follow_wall_clock(LocalTime now);
-  void end_clock_round(LocalTime now);
+  void end_clock_beat(LocalTime now);
   void note_offset(LocalTime now);
   void await_time(LocalTime now);
   /// Sends what a step of the liveness wants sent, and takes note of who turned up or down;
@@ -313,11 +313,11 @@ class Membership {
   uint64_t next_change_us() const;
 
   // membership_driver.cc
-  bool needs_steps() const;
+  bool needs_advance() const;
   NodeId driver() const;
   void report_progress(LocalTime now);
   uint8_t least_read_quorum() const;
-  void apply_steps(LocalTime now, ClusterDocument* next) const;
+  void apply_advances(LocalTime now, ClusterDocument* next) const;
   void refresh_self(ClusterDocument* next) const;
   void greet_newcomer(const Address& from, const Hello& hello, LocalTime now);
   const Newcomer* find_newcomer(std::string_view text) const;
@@ -346,7 +346,7 @@ class Membership {
   DocumentVersion version_;  // of document_
   PersistToken last_persist_token_ = 0;
   std::map<PersistToken, PendingRecord> pending_records_;
-  uint64_t next_round_us_ = 0;
+  uint64_t next_beat_us_ = 0;
 
   std::optional<Founding> founding_;
   std::string waiting_reason_;
@@ -360,13 +360,13 @@ class Membership {
 
   std::optional<Proposer> proposer_;
   std::shared_ptr<const ClusterDocument> own_proposal_;
-  bool is_own_sent_ = false;    // so it may be chosen, whatever becomes of proposer_
-  uint64_t attempts_ = 0;       // in the present instance
-  uint64_t highest_round_ = 0;  // met in the present instance
+  bool is_own_sent_ = false;            // so it may be chosen, whatever becomes of proposer_
+  uint64_t attempts_ = 0;               // in the present instance
+  uint64_t highest_ballot_number_ = 0;  // met in the present instance
   uint64_t resend_us_ = Liveness::kNever;
   uint64_t resend_pause_us_ = 0;
   uint64_t propose_from_us_ = 0;  // not before
-  uint64_t steps_due_us_ = Liveness::kNever;
+  uint64_t advance_due_us_ = Liveness::kNever;
   uint64_t finish_us_ = Liveness::kNever;  // an accepted document that is not installed yet
   std::vector<Wish> wishes_;
   std::vector<Lookup> lookups_;

@@ -317,7 +317,7 @@ std::shared_ptr<const ClusterDocument> Membership::compose(LocalTime now) {
   apply_wishes(next.get());
   admit(now, next.get());
   refresh_self(next.get());
-  apply_steps(now, next.get());
+  apply_advances(now, next.get());
   if (*next == unchanged) {
     return nullptr;
   }

@@ -17,7 +17,7 @@ constexpr uint64_t kNewcomerKeptUs = 5'000'000;
 
 }  // namespace
 
-bool Membership::needs_steps() const {
+bool Membership::needs_advance() const {
   return !document_->moves.empty() || std::ranges::any_of(document_->members, &Member::is_leaving);
 }
 
@@ -39,14 +39,14 @@ void Membership::set_progress(MemberProgress progress, LocalTime now) {
   if (progress == own_progress_) {
     return;
   }
-  const bool is_step = progress.epoch != own_progress_.epoch ||
-                       progress.is_departing != own_progress_.is_departing ||
-                       progress.not_whole.empty() != own_progress_.not_whole.empty();
+  const bool is_milestone = progress.epoch != own_progress_.epoch ||
+                            progress.is_departing != own_progress_.is_departing ||
+                            progress.not_whole.empty() != own_progress_.not_whole.empty();
   own_progress_ = std::move(progress);
   if (!is_running() || !is_member()) {
     return;
   }
-  if (is_step || progress_told_us_ + kProgressGatherUs <= now.mono_us) {
+  if (is_milestone || progress_told_us_ + kProgressGatherUs <= now.mono_us) {
     report_progress(now);
   } else {
     progress_due_us_ = progress_told_us_ + kProgressGatherUs;
@@ -58,7 +58,7 @@ void Membership::report_progress(LocalTime now) {
   progress_due_us_ = Liveness::kNever;
   own_progress_.read_quorum = least_read_quorum();
   progress_[record_.node_id] = own_progress_;
-  if (!needs_steps()) {
+  if (!needs_advance()) {
     return;
   }
   const NodeId to = driver();
@@ -92,20 +92,20 @@ void Membership::on(const Address& /*from*/, const ProgressReport& report, Local
 }
 
 // Not at once: partitions that get ready one after the other share epochs.
-void Membership::apply_steps(LocalTime now, ClusterDocument* next) const {
-  if (!needs_steps() || driver() != record_.node_id) {
+void Membership::apply_advances(LocalTime now, ClusterDocument* next) const {
+  if (!needs_advance() || driver() != record_.node_id) {
     return;
   }
-  ClusterDocument stepped = *next;
-  if (!take_steps(progress_, least_read_quorum(), &stepped)) {
+  ClusterDocument advanced = *next;
+  if (!advance_moves(progress_, least_read_quorum(), &advanced)) {
     return;
   }
-  const bool is_due = steps_due_us_ == Liveness::kNever || steps_due_us_ <= now.mono_us;
+  const bool is_due = advance_due_us_ == Liveness::kNever || advance_due_us_ <= now.mono_us;
   const bool have_all = std::ranges::all_of(next->moves, [&](const Move& move) {
-    return stepped.epoch_of(move.partition) == stepped.epoch;
+    return advanced.epoch_of(move.partition) == advanced.epoch;
   });
   if (is_due || have_all) {
-    *next = std::move(stepped);
+    *next = std::move(advanced);
   }
 }
 

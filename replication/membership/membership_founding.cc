@@ -76,12 +76,12 @@ void Membership::begin_founding(LocalTime now) {
     founding_->renew(record_.node_id, record_.directory_id);
   }
   founding_->watch(synced_promise_);
-  founding_round(now);
-  take_founding_step(now);
+  founding_beat(now);
+  decide_founding(now);
 }
 
-void Membership::founding_round(LocalTime now) {
-  next_round_us_ = now.mono_us + kRoundUs;
+void Membership::founding_beat(LocalTime now) {
+  next_beat_us_ = now.mono_us + kBeatUs;
   for (const Address& address : founding_->addresses_to_ask(now.mono_us)) {
     say_hello(address, address, false);
   }
@@ -102,7 +102,7 @@ void Membership::say_hello(const Address& to, const Address& dialed, bool is_rep
   ports_.send(to, hello);
 }
 
-void Membership::take_founding_step(LocalTime now) {
+void Membership::decide_founding(LocalTime now) {
   if (phase_ != Phase::kFounding) {
     return;  // one thing at a time: decisions rest on what is synced
   }
@@ -171,7 +171,7 @@ void Membership::hear_while_founding(const Address& from, const Hello& hello, Lo
   if (hello.is_reply && hello.dialed != hello.member.peer_address) {
     founding_->heard(hello.dialed, hello, now.mono_us);
   }
-  take_founding_step(now);
+  decide_founding(now);
 }
 
 void Membership::offered_while_founding(const Address& from, const DocumentOffer& offer,
@@ -220,7 +220,7 @@ void Membership::wait_to_join(const Address& from, const DocumentOffer& offer, L
     return;
   }
   if (may_join_ && !could_join) {
-    founding_round(now);
+    founding_beat(now);
   }
   note_waiting(joining_reason(), now);
 }
@@ -271,15 +271,15 @@ void Membership::become_member(LocalTime now) {
     }
   }
   founding_.reset();
-  seeds_checked_until_us_ = now.mono_us + 20 * kRoundUs;
+  seeds_checked_until_us_ = now.mono_us + 20 * kBeatUs;
   time_awaited_until_us_ = now.mono_us + kTimeAwaitedUs;
   install(document_, now);
   for (const MemberView& member : liveness_.views()) {
     offer_document(member.peer_address, true);
   }
-  member_round(now);
+  member_beat(now);
   // Nodes that started together should not probe in unison for ever.
-  next_round_us_ = now.mono_us + kRoundUs / 2 + ports_.random() % (kRoundUs / 2);
+  next_beat_us_ = now.mono_us + kBeatUs / 2 + ports_.random() % (kBeatUs / 2);
 }
 
 }  // namespace kindred

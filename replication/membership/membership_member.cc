@@ -13,7 +13,7 @@ constexpr uint64_t kOffsetStoreUs = 60'000'000;
 constexpr int64_t kOffsetStoreMs = 10;
 constexpr int64_t kOffsetLargeMs = 500;
 constexpr uint32_t kErrorLargeMs = 250;
-constexpr uint64_t kStepsGatherUs = 200'000;
+constexpr uint64_t kAdvancesGatherUs = 200'000;
 
 bool is_valid(const Hello& hello) {
   return kindred::is_valid(hello.member) && hello.seeds.size() <= kSeedsMax &&
@@ -59,7 +59,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
       ++metrics_.rejected_messages;  // sent by us to somebody who sent it back: proves nothing
     } else if (is_founding()) {
       founding_->found_self_at(hello.dialed);
-      take_founding_step(now);
+      decide_founding(now);
     } else {
       unchecked_seeds_.erase(hello.dialed);
     }
@@ -259,10 +259,10 @@ void Membership::install(std::shared_ptr<const ClusterDocument> document, LocalT
   forget_former_members();
   liveness_.set_members(*document_, record_.node_id, ports_.random() >> 1);
   ports_.installed(document_, record_.node_id, record_.copies_filling);
-  highest_round_ = 0;
+  highest_ballot_number_ = 0;
   attempts_ = 0;
   propose_from_us_ = 0;
-  steps_due_us_ = needs_steps() ? now.mono_us + kStepsGatherUs : Liveness::kNever;
+  advance_due_us_ = needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever;
   finish_later(now);
   finish_wishes(*document_);
   for (const AwaitedFlush& awaited : std::exchange(awaited_flushes_, {})) {
@@ -352,10 +352,10 @@ void Membership::compare_version(const Address& from, const DocumentVersion& the
   }
 }
 
-void Membership::member_round(LocalTime now) {
-  next_round_us_ = now.mono_us + kRoundUs;
+void Membership::member_beat(LocalTime now) {
+  next_beat_us_ = now.mono_us + kBeatUs;
   report_progress(now);
-  end_clock_round(now);
+  end_clock_beat(now);
   await_time(now);
   check_seeds(now);
 }
@@ -366,7 +366,7 @@ void Membership::await_time(LocalTime now) {
     return;
   }
   if (!clock_.is_set() && liveness_.has_heard_clocks()) {
-    end_clock_round(now);
+    end_clock_beat(now);
   }
   knows_time_ = clock_.is_set() || document_->members.size() < ClusterClock::kHeardMin ||
                 time_awaited_until_us_ <= now.mono_us;
@@ -381,9 +381,9 @@ void Membership::check_seeds(LocalTime now) {
   }
 }
 
-void Membership::end_clock_round(LocalTime now) {
+void Membership::end_clock_beat(LocalTime now) {
   follow_wall_clock(now);
-  if (clock_.end_round(liveness_.clock_readings(), document_->members.size())) {
+  if (clock_.end_beat(liveness_.clock_readings(), document_->members.size())) {
     note_offset(now);
   }
   follow_wall_clock(now);  // it may be set for the first time
@@ -399,8 +399,8 @@ void Membership::end_clock_round(LocalTime now) {
 }
 
 void Membership::follow_wall_clock(LocalTime now) {
-  if (const int64_t step_ms = clock_.follow(now, document_->members.size()); step_ms != 0) {
-    liveness_.note_clock_step(step_ms);
+  if (const int64_t jump_ms = clock_.follow(now, document_->members.size()); jump_ms != 0) {
+    liveness_.note_clock_jump(jump_ms);
     note_offset(now);
   }
 }
@@ -447,7 +447,7 @@ std::string Membership::label_of(NodeId member) const {
 void Membership::turned_up(NodeId member, LocalTime now) {
   ports_.log(LogLevel::kNotice, label_of(member) + " is up");
   ports_.alive_changed(member, true);
-  if (needs_steps()) {
+  if (needs_advance()) {
     report_progress(now);
   }
 }

@@ -151,7 +151,7 @@ void Membership::on(const Address& /*from*/, const Refused& refused, LocalTime n
   if (!is_member() || refused.instance != number_after(*document_)) {
     return;
   }
-  highest_round_ = std::max(highest_round_, refused.promised.round);
+  highest_ballot_number_ = std::max(highest_ballot_number_, refused.promised.number);
   if (proposer_ && refused.ballot == proposer_->ballot()) {
     give_proposal_up();
     // Longer with each attempt, so that one of two proposers gets through.
@@ -177,9 +177,9 @@ void Membership::propose(LocalTime now, bool finishes) {
     return;
   }
   if (acceptor.instance == instance) {
-    highest_round_ = std::max(highest_round_, acceptor.promised.round);
+    highest_ballot_number_ = std::max(highest_ballot_number_, acceptor.promised.number);
   }
-  const Ballot ballot{highest_round_ + 1, record_.node_id};
+  const Ballot ballot{highest_ballot_number_ + 1, record_.node_id};
   if (!acceptor.prepare(instance, ballot)) {
     return;  // never: the number is above all that it promised
   }
@@ -224,8 +224,8 @@ void Membership::tick_proposal(LocalTime now) {
     propose_from_us_ = 0;
     propose(now);
   }
-  if (steps_due_us_ <= now.mono_us) {
-    steps_due_us_ = Liveness::kNever;
+  if (advance_due_us_ <= now.mono_us) {
+    advance_due_us_ = Liveness::kNever;
     propose(now);
   }
   if (finish_us_ <= now.mono_us) {
@@ -236,7 +236,7 @@ void Membership::tick_proposal(LocalTime now) {
 
 uint64_t Membership::next_proposal_us() const {
   return std::min({resend_us_, propose_from_us_ != 0 ? propose_from_us_ : Liveness::kNever,
-                   steps_due_us_, finish_us_});
+                   advance_due_us_, finish_us_});
 }
 
 void Membership::spread(const std::shared_ptr<const ClusterDocument>& document) {

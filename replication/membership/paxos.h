@@ -16,10 +16,10 @@ namespace kindred {
 
 /// Orders the proposals of one instance: unique to a proposer, who never uses one twice.
 struct Ballot {
-  uint64_t round = 0;
+  uint64_t number = 0;
   NodeId node = 0;
 
-  bool is_none() const { return round == 0; }
+  bool is_none() const { return number == 0; }
   friend auto operator<=>(const Ballot&, const Ballot&) = default;
 };
 

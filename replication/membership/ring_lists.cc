@@ -62,7 +62,7 @@ void Lists::add_layer(uint32_t around) {
   }
 }
 
-void Lists::put_together() {
+void Lists::assemble() {
   std::size_t copies = 0;
   uint32_t replicas = document_->replicas;
   for (uint32_t layer = 1; layer <= document_->layers.size(); ++layer) {

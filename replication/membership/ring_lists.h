@@ -30,7 +30,7 @@ class Lists {
   /// epoch.
   void add_layer(uint32_t around);
   /// Writes ring and moves into the document. The last call.
-  void put_together();
+  void assemble();
 
  private:
   ClusterDocument* document_;

@@ -73,7 +73,7 @@ Ring target_ring(const Ring& from, const ClusterDocument& document) {
     lists.set_owners(partition,
                      layer_list(first, claims, partition % count, document.replicas_of(partition)));
   }
-  lists.put_together();
+  lists.assemble();
   return target.ring;
 }
 
@@ -85,7 +85,7 @@ Ring ring_after_moves(const ClusterDocument& document) {
     lists.set_owners(move.partition, move.new_owners);
     lists.set_move(move.partition, std::nullopt);
   }
-  lists.put_together();
+  lists.assemble();
   return after.ring;
 }
 
@@ -252,7 +252,7 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocu
   if (change.kind == ChangeKind::kReplace) {
     hand_places_on(*document, change.node, change.joining.id, &lists);
   }
-  lists.put_together();
+  lists.assemble();
   *document = std::move(next);
   return {};
 }
@@ -289,9 +289,9 @@ bool may_follow(const ClusterDocument& before, const ClusterDocument& document) 
     return false;
   }
   for (PartitionIndex partition = 0; partition < document.ring.partition_count(); ++partition) {
-    const uint64_t step = document.epoch_of(partition);
+    const uint64_t own_epoch = document.epoch_of(partition);
     const bool is_known = partition < before.ring.partition_count();
-    if (step != document.epoch && (!is_known || step != before.epoch_of(partition)) &&
+    if (own_epoch != document.epoch && (!is_known || own_epoch != before.epoch_of(partition)) &&
         !KINDRED_BUG(layer_split_without_a_step)) {
       return false;
     }
@@ -411,7 +411,7 @@ std::string add_layers(ClusterDocument* given) {
         around == 0 ? document->replicas : document->layers[around - 1].copies_most;
     document->layers.push_back({row->pattern, static_cast<uint8_t>(most), 0});
     lists.add_layer(around);
-    lists.put_together();
+    lists.assemble();
   }
   for (uint32_t layer = 1; layer <= document->layers.size(); ++layer) {
     uint8_t& most = document->layers[layer - 1].copies_most;
@@ -460,7 +460,7 @@ void start_moves(ClusterDocument* document) {
       lists.set_move(partition, Move{partition, MovePhase::kReadOld, std::move(owners)});
     }
   }
-  lists.put_together();
+  lists.assemble();
 }
 
 RingPlan plan_staged(const ClusterDocument& document) {

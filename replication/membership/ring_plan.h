@@ -62,8 +62,8 @@ using Progress = std::map<NodeId, MemberProgress>;
 /// Takes each partition that is ready to its next phase, and leaving members that hold nothing off
 /// the members. False where nothing was ready, and nothing changed. `read_quorum`: the lowest R of
 /// any key, of members that have not told theirs.
-[[nodiscard]] bool take_steps(const Progress& progress, uint32_t read_quorum,
-                              ClusterDocument* document);
+[[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
+                                 ClusterDocument* document);
 
 /// What committing the staged changes would bring about. Where partitions move already: after these
 /// moves.

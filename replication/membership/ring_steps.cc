@@ -53,38 +53,39 @@ bool all_whole(std::span<const NodeId> list, PartitionIndex partition, uint64_t 
   });
 }
 
-bool may_step(const Move& move, std::span<const NodeId> owners, uint64_t step, uint32_t read_quorum,
-              const Progress& progress) {
-  return has_majority(owners, step, progress) && has_majority(move.new_owners, step, progress) &&
+bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_epoch,
+                 uint32_t read_quorum, const Progress& progress) {
+  return has_majority(owners, own_epoch, progress) &&
+         has_majority(move.new_owners, own_epoch, progress) &&
          (move.phase == MovePhase::kReadNew
-              ? is_read_no_more(owners, step, read_quorum, progress)
-              : all_whole(move.new_owners, move.partition, step, progress));
+              ? is_read_no_more(owners, own_epoch, read_quorum, progress)
+              : all_whole(move.new_owners, move.partition, own_epoch, progress));
 }
 
 /// A member that no list names goes once it said so of itself, under all epochs there were.
 bool drop_departed(const Progress& progress, ClusterDocument* document) {
-  const uint64_t last_step =
+  const uint64_t last_epoch =
       document->epochs.empty() ? 1 : *std::ranges::max_element(document->epochs);
   const Lists lists(document);
   return std::erase_if(document->members, [&](const Member& member) {
            const auto told = progress.find(member.id);
-           return member.is_leaving && told != progress.end() && told->second.epoch >= last_step &&
+           return member.is_leaving && told != progress.end() && told->second.epoch >= last_epoch &&
                   !told->second.is_departing && !lists.names(member.id);
          }) != 0;
 }
 
 }  // namespace
 
-bool take_steps(const Progress& progress, uint32_t read_quorum, ClusterDocument* document) {
+bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterDocument* document) {
   Lists lists(document);
-  bool has_stepped = false;
+  bool has_advanced = false;
   for (const Move& move : document->moves) {
     const PartitionIndex partition = move.partition;
-    if (!may_step(move, lists.owners(partition), document->epochs[partition], read_quorum,
-                  progress)) {
+    if (!may_advance(move, lists.owners(partition), document->epochs[partition], read_quorum,
+                     progress)) {
       continue;
     }
-    has_stepped = true;
+    has_advanced = true;
     if (move.phase == MovePhase::kReadOld) {
       Move next = move;
       next.phase = MovePhase::kReadNew;
@@ -96,13 +97,13 @@ bool take_steps(const Progress& progress, uint32_t read_quorum, ClusterDocument*
   }
   // A member that this very advance leaves without a place has yet to hand over what it holds.
   const bool has_dropped = drop_departed(progress, document);
-  if (has_stepped) {
-    lists.put_together();
+  if (has_advanced) {
+    lists.assemble();
   }
-  if (has_stepped || has_dropped) {
+  if (has_advanced || has_dropped) {
     start_moves(document);
   }
-  return has_stepped || has_dropped;
+  return has_advanced || has_dropped;
 }
 
 }  // namespace kindred

@@ -35,7 +35,7 @@ void Swim::set_members(std::span<const NodeId> others) {
   }
   std::ranges::sort(peers, {}, [](const SwimPeer& peer) { return peer.word.node; });
   peers_ = std::move(peers);
-  round_.clear();
+  pass_.clear();
   const auto is_gone = [this](NodeId id) { return find_peer(id) == nullptr; };
   std::erase_if(suspected_, is_gone);
   std::erase_if(questions_, [&](const Question& each) { return is_gone(each.member); });
@@ -216,17 +216,17 @@ void Swim::begin_period() {
   const uint64_t begun_us = now_us_;
   const auto count = std::min<std::size_t>(config_.fan_out, peers_.size());
   for (std::size_t probed = 0; probed < count; ++probed) {
-    if (round_next_ >= round_.size()) {
-      round_.clear();
+    if (pass_next_ >= pass_.size()) {
+      pass_.clear();
       for (const SwimPeer& peer : peers_) {
-        round_.push_back(peer.word.node);
+        pass_.push_back(peer.word.node);
       }
-      for (std::size_t i = round_.size(); i > 1; --i) {
-        std::swap(round_[i - 1], round_[random() % i]);
+      for (std::size_t i = pass_.size(); i > 1; --i) {
+        std::swap(pass_[i - 1], pass_[random() % i]);
       }
-      round_next_ = 0;
+      pass_next_ = 0;
     }
-    SwimPeer* peer = find_peer(round_[round_next_++]);
+    SwimPeer* peer = find_peer(pass_[pass_next_++]);
     if (peer != nullptr && peer->probed_us != begun_us) {
       ask(*peer);
     }
@@ -346,7 +346,7 @@ uint64_t Swim::silence_us(const SwimPeer& peer) const {
 }
 
 uint64_t Swim::suspicion_us() const {
-  return config_.suspicion_us + config_.suspicion_step_us * std::bit_width(peers_.size());
+  return config_.suspicion_us + config_.suspicion_per_doubling_us * std::bit_width(peers_.size());
 }
 
 uint64_t Swim::random() {

@@ -72,7 +72,7 @@ struct SwimConfig {
   // A suspicion that nobody refutes becomes a death after this and some more for each doubling of
   // the cluster, the time that a refutation takes to come round.
   uint64_t suspicion_us = 600'000;
-  uint64_t suspicion_step_us = 50'000;
+  uint64_t suspicion_per_doubling_us = 50'000;
 };
 
 struct SwimMetrics {
@@ -234,8 +234,8 @@ class Swim {
   std::vector<Question> questions_;  // by sequence
   uint64_t last_sequence_;
   std::vector<NodeId> suspected_;
-  std::vector<NodeId> round_;  // whom to probe, in this pass's order
-  std::size_t round_next_ = 0;
+  std::vector<NodeId> pass_;  // whom to probe, in this pass's order
+  std::size_t pass_next_ = 0;
   NodeId lost_last_ = 0;  // of the members that are down, whom was probed last
 
   uint64_t now_us_ = 0;  // of the step, less the node's own pauses

@@ -13,7 +13,8 @@ namespace {
 constexpr uint64_t kAskSoonerUs = 100'000;
 constexpr std::size_t kHelpedMax = 64;   // questions under way for others
 constexpr std::size_t kLookedAtMax = 8;  // members that one exchange makes us ask
-constexpr uint32_t kTellingsAStep = 3;   // a word is told so often for each doubling of the cluster
+constexpr uint32_t kTellingsADoubling =
+    3;  // a word is told so often for each doubling of the cluster
 constexpr std::size_t kFixedBytes = 1 + 8 + 8 + 8 + 1 + 4;
 constexpr std::size_t kRumourBytes = 8 + 8 + 1 + 1;
 
@@ -96,7 +97,8 @@ void Swim::send(NodeId to, SwimMessage message) {
   message.incarnation = self_.incarnation;
   message.flags = self_.flags;
   if (!is_exchange(message.kind)) {
-    const uint32_t tellings = kTellingsAStep * static_cast<uint32_t>(std::bit_width(peers_.size()));
+    const uint32_t tellings =
+        kTellingsADoubling * static_cast<uint32_t>(std::bit_width(peers_.size()));
     rumours_.tell(config_.rumours_a_message, tellings, &message.rumours);
   }
   ++metrics_.messages_sent;
@@ -241,8 +243,8 @@ void Swim::begin_exchange() {
     return;
   }
   const std::size_t start = random() % peers_.size();
-  for (std::size_t step = 0; step < peers_.size(); ++step) {
-    const SwimPeer& peer = peers_[(start + step) % peers_.size()];
+  for (std::size_t hop = 0; hop < peers_.size(); ++hop) {
+    const SwimPeer& peer = peers_[(start + hop) % peers_.size()];
     if (peer.is_up) {
       SwimMessage digest;
       digest.kind = SwimKind::kDigest;

@@ -75,7 +75,7 @@ struct Fetch {
   MessageId id = 0;
   Epoch epoch = 0;
   KeyRef key;
-  bool whole_state = false;
+  bool full_state = false;
   bool from_hints = false;  // of the receiver's hints, as a fallback; not of its copy
   uint64_t ended_ms = 0;  // the reader found the key expired at this time, just now; 0: it did not
 };

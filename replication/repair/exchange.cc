@@ -342,7 +342,7 @@ void Exchanges::fetch_some(Exchange& exchange) {
     fetch.id = key.id;
     fetch.epoch = exchange.epoch;
     fetch.key = key.key.ref();
-    fetch.whole_state = true;
+    fetch.full_state = true;
     count_bytes(exchange, kMessageBytes + fetch.key.key.size());
     core_.ports.send(exchange.end.peer, fetch);
   }

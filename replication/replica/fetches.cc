@@ -19,7 +19,7 @@ namespace kindred {
   if (message.ended_ms != 0 && core_.tell_end(message.key, message.ended_ms, now) != 0) {
     return fail_fetch(from, message.id, FetchStatus::kBehind);
   }
-  if (const Collection* large = message.whole_state ? nullptr : core_.large_keys.find(message.key);
+  if (const Collection* large = message.full_state ? nullptr : core_.large_keys.find(message.key);
       large != nullptr) [[unlikely]] {
     return tell_digest(from, message, large->digest());
   }
@@ -54,7 +54,7 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
 }
 
 void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
-  if (!message.whole_state) {
+  if (!message.full_state) {
     if (state.siblings.size() >= core_.config.large_elements_min) [[unlikely]] {
       core_.keep_if_large(message.key, state);  // or each read would load all of it
     }
@@ -103,7 +103,7 @@ void Replica::answer_from_hints(NodeId from, const Fetch& message, const State& 
   FetchReply reply;
   reply.id = message.id;
   reply.rounds.clean = state.round;
-  if (message.whole_state) {
+  if (message.full_state) {
     reply.has_record = true;
     reply.record = core_.ports.encode(message.key, state);
   } else {

@@ -57,7 +57,7 @@ void LateWrites::ask(Key& key, Now now) {
   fetch.id = counted_id(core_.config.shard_index, IdKind::kLateWrite, ++counter_);
   fetch.key = key.key.ref();
   fetch.epoch = core_.epoch(fetch.key.partition);
-  fetch.whole_state = true;
+  fetch.full_state = true;
   key.asked_as = fetch.id;
   key.asked_us = now.mono_us;
   ++key.times;

@@ -135,7 +135,7 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
     told[i].is_same = held[i].digest() == asked.digests[i];
     if (!told[i].is_same && !held[i].state.never_written()) {
       records.reserve(keys.size());
-      held[i].take_whole();
+      held[i].take_full_state();
       const std::string_view record = core_.ports.encode(keys[i], held[i].state);
       told[i].record = keys.size() == 1 ? record : std::string_view(records.emplace_back(record));
     }
@@ -206,7 +206,7 @@ void LookReplica::recall(NodeId from, const Proposal& message, Now now) {
                 bool holds_all = !KINDRED_BUG(stored_proposal_denied);
                 for (size_t i = 0; i < keys.size() && holds_all; ++i) {
                   State written;
-                  held[i].take_whole();
+                  held[i].take_full_state();
                   holds_all = core_.ports.decode(keys[i], asked.entries[i].record, &written);
                   core_.filter(keys[i], written);
                   holds_all = holds_all && includes(held[i].state, written);

@@ -244,7 +244,7 @@ StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const K
                                  HeldKey& held, const Incoming& incoming, StoreToken token,
                                  Now now) {
   if (write.follows.empty() || write.follows[index] == 0 || missing_basis(write, index, held)) {
-    held.take_whole();
+    held.take_full_state();
     return merge_in(key, held.state, incoming, write.entries[index].record, write.durability, token,
                     now);
   }
@@ -254,7 +254,7 @@ StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const K
   if (held.large != nullptr && held.large->takes(change)) {
     return core_.commit_change(key, *held.large, change, dot, durability, token, now);
   }
-  held.take_whole();
+  held.take_full_state();
   State merged = merge(held.state, change);
   merged.context.raise(dot.actor, dot.stamp);
   return core_.commit(key, live_mark(held.state), live_mark(merged),

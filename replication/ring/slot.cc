@@ -79,7 +79,7 @@ std::uint64_t load_head(std::string_view text, std::size_t count) {
   return (at(0) | at(count / 2) | at(count - 1)) << shift;
 }
 
-inline std::uint32_t step(std::uint32_t swapped_crc, std::uint64_t word) {
+inline std::uint32_t fold_word(std::uint32_t swapped_crc, std::uint64_t word) {
   word ^= swapped_crc;
   const auto part = [word](unsigned i) -> std::uint32_t {
     return kTables[7 - i][word >> (8 * i) & 0xff];
@@ -102,13 +102,13 @@ inline std::uint64_t brace_bits(std::uint64_t word) {
   if (const std::size_t odd = text.size() % 8; odd != 0) {
     const std::uint64_t word = load_head(text, odd);
     braces = brace_bits(word);
-    crc = step(crc, word);
+    crc = fold_word(crc, word);
     at += odd;
   }
   for (; at != end; at += 8) {
     const auto word = load_little_endian<std::uint64_t>(at);
     braces |= brace_bits(word);
-    crc = step(crc, word);
+    crc = fold_word(crc, word);
   }
   return swap_bytes(static_cast<std::uint16_t>(crc));
 }

@@ -96,11 +96,11 @@ std::vector<NodeId> TokenRing::preference_list(std::size_t token, std::uint32_t 
   const auto has = [](const std::vector<std::uint32_t>& list, std::uint32_t node) {
     return std::find(list.begin(), list.end(), node) != list.end();
   };
-  for (std::size_t step = 0; step < tokens_.size(); ++step) {
+  for (std::size_t hop = 0; hop < tokens_.size(); ++hop) {
     if (of_new_zones.size() == wanted_zones && of_new_zones.size() + further.size() >= wanted) {
       break;
     }
-    const std::uint32_t node = tokens_[(token + step) % tokens_.size()].node;
+    const std::uint32_t node = tokens_[(token + hop) % tokens_.size()].node;
     const bool meets_zone =
         std::none_of(of_new_zones.begin(), of_new_zones.end(),
                      [&](std::uint32_t other) { return zone_of_[other] == zone_of_[node]; });

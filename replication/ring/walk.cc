@@ -28,8 +28,8 @@ std::vector<const ClaimMember*> walk_order(const Ring& ring, MembersById left,
   std::vector<const ClaimMember*> order;
   const std::uint32_t around = ring.slot_partitions();
   const PartitionIndex layer_begin = partition / around * around;
-  for (std::uint32_t step = 1; step < around && !left.empty(); ++step) {
-    for (const NodeId node : ring.owners(layer_begin + (partition + step) % around)) {
+  for (std::uint32_t hop = 1; hop < around && !left.empty(); ++hop) {
+    for (const NodeId node : ring.owners(layer_begin + (partition + hop) % around)) {
       if (const auto found = left.find(node); found != left.end()) {
         order.push_back(found->second);
         left.erase(found);

@@ -54,9 +54,9 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   const bool flushed = !is_first && cluster->flush_stamp > core_.cluster().flush_stamp;
   const uint32_t known_before = core_.copies.size();
   core_.copies.resize(cluster->ring.partition_count());
-  std::vector<Epoch> steps_before(core_.copies.size());
+  std::vector<Epoch> epochs_before(core_.copies.size());
   for (uint32_t p = 0; p < known_before; ++p) {
-    steps_before[p] = core_.epoch(static_cast<uint16_t>(p));
+    epochs_before[p] = core_.epoch(static_cast<uint16_t>(p));
   }
   const DeadRecords dead_before = core_.dead();
   core_.set_cluster(std::move(cluster));
@@ -74,7 +74,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
     if (core_.is_mine(partition)) {
-      any_changed = place_copy(partition, is_first, steps_before[p], fresh_copies) || any_changed;
+      any_changed = place_copy(partition, is_first, epochs_before[p], fresh_copies) || any_changed;
       if (flushed) {
         core_.copies.at(partition).tree.reset();
         core_.copies.at(partition).tree.doubt();  // what is above the flush is to be found anew
@@ -128,12 +128,12 @@ void Shard::split_copies(uint32_t known_before) {
 }
 
 /// What the document makes of this node's copy. True where its state is another one now.
-bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
+bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
                        CopyState fresh_copies) {
   const ClusterDocument& cluster = core_.cluster();
   Copy& copy = core_.copies.at(partition);
   const CopyState before = copy.state;
-  const bool is_new_step = core_.epoch(partition) != step_before;
+  const bool is_new_epoch = core_.epoch(partition) != epoch_before;
   const bool was_held = before != CopyState::kNone && before != CopyState::kDeparting;
   if (!cluster.holds(partition, core_.self)) {
     copy.state = was_held ? CopyState::kDeparting : before;
@@ -141,7 +141,7 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
     const Move* move = cluster.find_move(partition);
     const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
                          !cluster.ring.owns(partition, core_.self);
-    if (arrives && (!was_held || is_new_step)) {
+    if (arrives && (!was_held || is_new_epoch)) {
       // Writes may have passed it by: also where it was whole under an earlier epoch.
       const bool has_lost = is_first && fresh_copies == CopyState::kFilling;
       copy.state = has_lost ? CopyState::kFilling : CopyState::kArriving;
@@ -151,12 +151,12 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
     } else if (!arrives && before == CopyState::kArriving) {
       copy.state = CopyState::kFilling;  // the document came on before this copy was whole
     }
-    if (is_new_step && cluster.regrouping.phase == Regrouping::Phase::kCarrying &&
+    if (is_new_epoch && cluster.regrouping.phase == Regrouping::Phase::kCarrying &&
         !KINDRED_BUG(actor_kept_for_carried_keys)) {
       // A carried key may bring dots of this copy. A new write must not cover them unseen.
       copy.actor = successor_of(copy.actor);
     }
-    const bool is_kept = was_held && !(arrives && is_new_step);
+    const bool is_kept = was_held && !(arrives && is_new_epoch);
     if (!is_kept && !(copy.actor != 0 && KINDRED_BUG(actor_kept_on_regain))) {
       copy.actor = KINDRED_BUG(actor_reused_after_restart) ? core_.self ^ (uint64_t{partition} + 1)
                                                            : core_.ports.random();
@@ -167,7 +167,7 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch step_before,
   core_.has_unfit_tree = core_.has_unfit_tree || copy.state != before;
   const bool did_catch_up = copy.catches_up;
   copy.catches_up = copy.state == CopyState::kWhole &&
-                    (is_new_step ? has_to_catch_up(cluster, partition, core_.self) : did_catch_up);
+                    (is_new_epoch ? has_to_catch_up(cluster, partition, core_.self) : did_catch_up);
   return copy.state != before || copy.catches_up != did_catch_up;
 }
 

@@ -197,7 +197,7 @@ class Shard {
   [[nodiscard]] bool current_state(const KeyRef& key, State* state) {
     const Collection* large = core_.large_keys.find(key);
     if (large != nullptr) {
-      *state = large->whole();
+      *state = large->full_state();
     }
     return large != nullptr;
   }
@@ -230,7 +230,7 @@ class Shard {
   void receive_one(NodeId from, const Wake& message, Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
-  [[nodiscard]] bool place_copy(uint16_t partition, bool is_first, Epoch step_before,
+  [[nodiscard]] bool place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
                                 CopyState fresh_copies);
   void split_copies(uint32_t known_before);
   void submit_placed(const Origin& origin, const Operation& operation, Now now);

@@ -132,7 +132,7 @@ bool Collection::has_place(const Sibling& element) const {
 }
 
 Digest Collection::digest() const {
-  return size() < kManyElements ? kindred::digest(whole())
+  return size() < kManyElements ? kindred::digest(full_state())
                                 : digest_of_many(head_.context, head_.floor, sum_);
 }
 
@@ -140,7 +140,7 @@ Dot Collection::highest_dot() const {
   return size() == 0 ? head_.floor : std::max(head_.floor, by_dot_.at(size() - 1)->dot);
 }
 
-State Collection::whole() const {
+State Collection::full_state() const {
   State state = head_;
   state.siblings.reserve(size());
   by_dot_.visit(0, [&state](const Sibling& sibling) {

@@ -58,7 +58,7 @@ class Collection {
   [[nodiscard]] Digest digest() const;
   [[nodiscard]] Dot highest_dot() const;
   /// All of it as a state.
-  [[nodiscard]] State whole() const;
+  [[nodiscard]] State full_state() const;
   /// The ends alone, as siblings.
   const std::vector<const Sibling*>& ends() const { return ends_; }
   /// Whether an end has come: then there may be dead elements among the others.

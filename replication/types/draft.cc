@@ -11,11 +11,11 @@ namespace kindred {
 namespace {
 
 constexpr size_t kDraftBytesMax = size_t{16} << 20;
-constexpr size_t kDraftStepsMax = 10'000;
+constexpr size_t kDraftActionsMax = 10'000;
 constexpr ActorId kMadeUpActor = 1;
 
-bool changes_its_key(const Draft::Step& step) {
-  return step.expected == true && step.operation.kind != OpKind::kRead;
+bool changes_its_key(const Draft::Action& action) {
+  return action.expected == true && action.operation.kind != OpKind::kRead;
 }
 
 }  // namespace
@@ -27,7 +27,7 @@ void Draft::begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes
   workspaces_.clear();
   versions_.reset();
   keys_.clear();
-  steps_.clear();
+  actions_.clear();
   command_begin_ = bytes_ = 0;
 }
 
@@ -43,8 +43,8 @@ size_t Draft::place_of(std::string_view name) const {
 }
 
 size_t Draft::first_place() const {
-  const auto last = std::find_if(steps_.rbegin(), steps_.rend(), changes_its_key);
-  return last == steps_.rend() ? 0 : last->key;
+  const auto last = std::find_if(actions_.rbegin(), actions_.rend(), changes_its_key);
+  return last == actions_.rend() ? 0 : last->key;
 }
 
 void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace) {
@@ -71,18 +71,18 @@ void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace
   }
 }
 
-Outcome Draft::run_on_versions(const Step& step) {
-  versions_->pass(step.operation.context.highest_stamp());
-  const bool had_siblings = std::exchange(keys_[step.key].has_siblings, true);
-  Outcome outcome = versions_->run(step.key, write_of(workspaces_[step.key], had_siblings),
-                                   step.operation, limits_);
-  workspaces_[step.key] = versions_->workspace(step.key);
-  bytes_ += workspaces_[step.key].copied_bytes();  // a resolver may have made them anew
+Outcome Draft::run_on_versions(const Action& action) {
+  versions_->pass(action.operation.context.highest_stamp());
+  const bool had_siblings = std::exchange(keys_[action.key].has_siblings, true);
+  Outcome outcome = versions_->run(action.key, write_of(workspaces_[action.key], had_siblings),
+                                   action.operation, limits_);
+  workspaces_[action.key] = versions_->workspace(action.key);
+  bytes_ += workspaces_[action.key].copied_bytes();  // a resolver may have made them anew
   return outcome;
 }
 
-Outcome Draft::run(Step step) {
-  Step& noted = steps_.emplace_back(std::move(step));
+Outcome Draft::run(Action action) {
+  Action& noted = actions_.emplace_back(std::move(action));
   noted.operation.key = keys_[noted.key].ref;
   noted.operation.value.own();
   Outcome outcome;
@@ -99,22 +99,22 @@ Outcome Draft::run(Step step) {
 }
 
 bool Draft::end_command() {
-  const auto begin = steps_.begin() + static_cast<std::ptrdiff_t>(command_begin_);
-  const bool has_changed = std::any_of(begin, steps_.end(), changes_its_key);
-  const auto is_needless = [has_changed](const Step& step) {
-    const bool stands_alone = step.link == TransactionProgram::Link::kNone;
-    return (!has_changed || (stands_alone && !changes_its_key(step))) &&
-           !is_of_versions(step.operation);
+  const auto begin = actions_.begin() + static_cast<std::ptrdiff_t>(command_begin_);
+  const bool has_changed = std::any_of(begin, actions_.end(), changes_its_key);
+  const auto is_needless = [has_changed](const Action& action) {
+    const bool stands_alone = action.link == TransactionProgram::Link::kNone;
+    return (!has_changed || (stands_alone && !changes_its_key(action))) &&
+           !is_of_versions(action.operation);
   };
-  steps_.erase(std::remove_if(begin, steps_.end(), is_needless), steps_.end());
-  for (; command_begin_ < steps_.size(); ++command_begin_) {
-    bytes_ += steps_[command_begin_].operation.value.size();
+  actions_.erase(std::remove_if(begin, actions_.end(), is_needless), actions_.end());
+  for (; command_begin_ < actions_.size(); ++command_begin_) {
+    bytes_ += actions_[command_begin_].operation.value.size();
   }
   return has_changed;
 }
 
 bool Draft::is_too_much() const {
-  return keys_.size() > TransactionProgram::kKeysMax || steps_.size() > kDraftStepsMax ||
+  return keys_.size() > TransactionProgram::kKeysMax || actions_.size() > kDraftActionsMax ||
          bytes_ > kDraftBytesMax;
 }
 
@@ -135,14 +135,14 @@ std::string Draft::program() const {
     program.keys.push_back({key.ref, !KINDRED_BUG(script_watches_writes_alone), key.witness});
   }
   std::swap(program.keys.front(), program.keys[first]);
-  program.actions = steps_;
-  for (Step& step : program.actions) {
-    step.key = step.key == first ? 0 : step.key == 0 ? first : step.key;
+  program.actions = actions_;
+  for (Action& action : program.actions) {
+    action.key = action.key == first ? 0 : action.key == 0 ? first : action.key;
     if (KINDRED_BUG(script_watches_writes_alone)) {
-      program.keys[step.key].is_watched = true;
+      program.keys[action.key].is_watched = true;
     }
     if (KINDRED_BUG(script_steps_unchecked)) {
-      step.expected.reset();
+      action.expected.reset();
     }
   }
   return encode_program(program);

@@ -20,7 +20,7 @@ namespace kindred {
 /// (docs/design/scripts.md).
 class Draft {
  public:
-  using Step = TransactionProgram::Action;
+  using Action = TransactionProgram::Action;
 
   Draft() = default;
   Draft(const Draft&) = delete;
@@ -41,15 +41,15 @@ class Draft {
   /// The one that was written last, which comes first in the program.
   KeyRef first_key() const { return key(first_place()); }
 
-  /// An action of a command, on the key at `step.key`.
-  Outcome run(Step step);
+  /// An action of a command, on the key at `action.key`.
+  Outcome run(Action action);
   /// Keeps the actions since the last call if they changed something, and tells whether they did.
   bool end_command();
   /// Those that were kept, each with what it came to.
-  std::span<const Step> steps() const { return steps_; }
+  std::span<const Action> actions() const { return actions_; }
 
   /// Leaves all but the first `kept` actions out of the program. No action may run afterwards.
-  void cut_off(size_t kept) { steps_.resize(kept); }
+  void cut_off(size_t kept) { actions_.resize(kept); }
 
   /// Whether it is more than one message should carry.
   bool is_too_much() const;
@@ -66,7 +66,7 @@ class Draft {
     std::optional<Keyspace> keyspace;  // for versions_
   };
 
-  Outcome run_on_versions(const Step& step);
+  Outcome run_on_versions(const Action& action);
   size_t first_place() const;
   std::string program() const;
 
@@ -76,7 +76,7 @@ class Draft {
   MutationLimits limits_;
   ActionRunner runner_{workspaces_, limits_};
   std::optional<VersionActions> versions_;
-  std::vector<Step> steps_;
+  std::vector<Action> actions_;
   size_t command_begin_ = 0;
   size_t bytes_ = 0;
 };

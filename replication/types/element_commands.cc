@@ -136,10 +136,10 @@ Outcome page(const ElementRequest& request, const Elements& elements, const Besi
 /// Name and value, of a set without the latter.
 std::vector<Element> elements_in(const ElementRequest& request) {
   std::vector<Element> elements;
-  const size_t step = has_values(request.type) ? 2 : 1;
-  for (size_t i = 0; i + step <= request.arguments.size(); i += step) {
+  const size_t stride = has_values(request.type) ? 2 : 1;
+  for (size_t i = 0; i + stride <= request.arguments.size(); i += stride) {
     elements.push_back(
-        {request.arguments[i], step == 2 ? request.arguments[i + 1] : std::string_view()});
+        {request.arguments[i], stride == 2 ? request.arguments[i + 1] : std::string_view()});
   }
   return elements;
 }

@@ -334,12 +334,12 @@ bool Excerpt::add_of_list(const ElementRequest& request) {
   }
 }
 
-/// All versions of every `step`th argument from the `first` on.
-bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t step) {
+/// All versions of every `stride`th argument from the `first` on.
+bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t stride) {
   if (!is_shared_with(Kind::kNamed)) {
     return false;
   }
-  for (size_t i = first; i < request.arguments.size(); i += step) {
+  for (size_t i = first; i < request.arguments.size(); i += stride) {
     add_name(request.arguments[i]);
   }
   return true;

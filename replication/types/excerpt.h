@@ -44,7 +44,7 @@ class Excerpt {
   static constexpr size_t kPartMax = 8;
 
   [[nodiscard]] bool is_shared_with(Kind kind);
-  [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t step);
+  [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
   [[nodiscard]] bool add_ends(int64_t count, bool from_last);
   [[nodiscard]] bool add_by_chance(const ElementRequest& request);
   [[nodiscard]] bool add_page(const ElementRequest& request);

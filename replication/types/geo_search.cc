@@ -85,12 +85,12 @@ class SearchedCells {
   }
 
  private:
-  struct Step {
+  struct Direction {
     int north;
     int east;
   };
-  static constexpr Step kAround[] = {{0, 0}, {1, 0},  {-1, 0}, {0, 1},  {0, -1},
-                                     {1, 1}, {1, -1}, {-1, 1}, {-1, -1}};
+  static constexpr Direction kAround[] = {{0, 0}, {1, 0},  {-1, 0}, {0, 1},  {0, -1},
+                                          {1, 1}, {1, -1}, {-1, 1}, {-1, -1}};
 
   /// Whether the cell and those around it hold all that is wanted.
   static bool covers(const GeoCell& cell, const GeoBounds& wanted) {

@@ -15,7 +15,7 @@ using What = ElementRequest::What;
 using Parts = StreamReader::Parts;
 
 /// So many entries Redis keeps together (stream-node-max-entries), and takes off at once.
-constexpr size_t kEntriesTogether = 100;
+constexpr size_t kEntriesANode = 100;
 
 /// Entries that a trim takes off, from the lowest on. `beside`: there are so many more behind the
 /// first ones, none of which go.
@@ -33,7 +33,7 @@ size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t beside)
   if (trim.limit != 0 && trim.limit < over) {
     over = static_cast<size_t>(trim.limit);
   }
-  return over == size ? over : over - over % kEntriesTogether;
+  return over == size ? over : over - over % kEntriesANode;
 }
 
 void take_off(size_t count, const Stream& stream, StreamChange* change) {
@@ -209,7 +209,7 @@ Outcome tell_parts(const ElementRequest& request, const Stream& stream) {
   }
   for (const auto& [name, group] : stream.groups) {
     parts.put_group(name, group);
-    if ((request.cursor & stream_flag::kWholeGroups) != 0) {
+    if ((request.cursor & stream_flag::kFullGroups) != 0) {
       put_parts_of_group(name, group, &parts);
     }
   }

@@ -39,7 +39,7 @@ inline constexpr uint64_t kOnlyIfPresent = 8;  // kAddEntry
 inline constexpr uint64_t kMakesStream = 16;   // kCreateGroup
 inline constexpr uint64_t kNotPending = 32;    // kReadGroup: NOACK
 inline constexpr uint64_t kOfLastEntry = 64;   // kCreateGroup, kSetGroupId: $
-inline constexpr uint64_t kWholeGroups = 128;  // kStreamParts: with consumers and pending entries
+inline constexpr uint64_t kFullGroups = 128;   // kStreamParts: with consumers and pending entries
 }  // namespace stream_flag
 
 /// What XADD and XTRIM take off.

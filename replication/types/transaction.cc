@@ -12,7 +12,7 @@ namespace kindred {
 
 namespace {
 
-bool is_step(OpKind kind, Modification modification) {
+bool is_action(OpKind kind, Modification modification) {
   switch (kind) {
     case OpKind::kRead:
     case OpKind::kSet:
@@ -141,21 +141,21 @@ class ProgramRun {
     }
   }
 
-  /// False where nothing of the program is to be written; `whole` says why.
-  bool run(const TransactionProgram::Action& action, Outcome* whole) {
+  /// False where nothing of the program is to be written; `overall` says why.
+  bool run(const TransactionProgram::Action& action, Outcome* overall) {
     Key& key = keys_[action.key];
     if (is_of_versions(action.operation)) {
       if (versions_ == nullptr) {
-        whole->code = OutcomeCode::kStorageFailed;
+        overall->code = OutcomeCode::kStorageFailed;
         return false;
       }
       if (!run_on_versions(action)) {
         return false;
       }
     } else if (key.conflicting != 0) {
-      whole->code = OutcomeCode::kConflict;
-      whole->needed = 1;
-      whole->seen = static_cast<uint8_t>(std::min<size_t>(key.conflicting, UINT8_MAX));
+      overall->code = OutcomeCode::kConflict;
+      overall->needed = 1;
+      overall->seen = static_cast<uint8_t>(std::min<size_t>(key.conflicting, UINT8_MAX));
       return false;
     } else {
       const Outcome outcome = runner_.run(action);
@@ -166,8 +166,8 @@ class ProgramRun {
       key.has_siblings = key.has_siblings && keeps_siblings(action.operation, outcome);
       copied_ += copied_bytes(action, workspaces_[action.key]);
     }
-    whole->has_value = copied_ > TransactionProgram::kCopiedBytesMax;
-    return !whole->has_value;
+    overall->has_value = copied_ > TransactionProgram::kCopiedBytesMax;
+    return !overall->has_value;
   }
 
   void finish(TransactionResult* result) {
@@ -249,13 +249,13 @@ std::string encode_program(const TransactionProgram& program) {
     put(&bytes, key.ref.hash);
     put_bytes(&bytes, key.ref.key);
   }
-  for (const TransactionProgram::Action& step : program.actions) {
-    const auto& [key, action, link, expected] = step;
+  for (const TransactionProgram::Action& entry : program.actions) {
+    const auto& [key, action, link, expected] = entry;
     put(&bytes, static_cast<uint16_t>(key));
     put(&bytes, static_cast<uint8_t>(static_cast<unsigned>(action.kind) |
                                      static_cast<unsigned>(link) << kKindBits));
     put(&bytes, static_cast<uint8_t>(action.modification));
-    put(&bytes, static_cast<uint16_t>(action.flags | expectation_flags(step)));
+    put(&bytes, static_cast<uint16_t>(action.flags | expectation_flags(entry)));
     put(&bytes, action.expire_at_ms);
     put(&bytes, action.integer);
     put_bytes(&bytes, action.value.bytes());
@@ -285,15 +285,15 @@ bool decode_program(std::string_view bytes, TransactionProgram* program) {
     const auto key = taker.take<uint16_t>();
     const auto first = taker.take<uint8_t>();
     const auto link = static_cast<Link>(first >> kKindBits);
-    TransactionProgram::Action& step =
+    TransactionProgram::Action& entry =
         program->actions.emplace_back(TransactionProgram::Action{key, {}, link});
-    Operation& action = step.operation;
+    Operation& action = entry.operation;
     action.kind = static_cast<OpKind>(first & ((1U << kKindBits) - 1));
     action.modification = static_cast<Modification>(taker.take<uint8_t>());
     const auto flags = taker.take<uint16_t>();
     action.flags = flags & static_cast<uint16_t>(~(kExpectsApplied | kExpectsNothing));
     if ((flags & (kExpectsApplied | kExpectsNothing)) != 0) {
-      step.expected = (flags & kExpectsApplied) != 0;
+      entry.expected = (flags & kExpectsApplied) != 0;
     }
     action.expire_at_ms = taker.take<uint64_t>();
     action.integer = taker.take<int64_t>();
@@ -301,7 +301,7 @@ bool decode_program(std::string_view bytes, TransactionProgram* program) {
     if (is_of_versions(action)) {
       action.context = take_context(taker);
     }
-    if (key >= key_count || !is_step(action.kind, action.modification) || !fits(link, action)) {
+    if (key >= key_count || !is_action(action.kind, action.modification) || !fits(link, action)) {
       return false;
     }
   }

@@ -156,11 +156,11 @@ Mutation VersionActions::result(size_t key, Mutation last) {
     return last;
   }
   stamp(own, std::move(last));
-  Mutation whole;
-  whole.effect = Mutation::Effect::kState;
-  whole.state = std::make_shared<State>(std::move(own.state));
-  whole.state->own();
-  return whole;
+  Mutation replacement;
+  replacement.effect = Mutation::Effect::kState;
+  replacement.state = std::make_shared<State>(std::move(own.state));
+  replacement.state->own();
+  return replacement;
 }
 
 }  // namespace kindred

@@ -38,7 +38,7 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, ui
                    });
     return stamps;
   }
-  held.take_whole();
+  held.take_full_state();
   const State& state = held.state;
   const auto shown = collection_of(state, now_ms);
   if (!shown || shown->type != type) {

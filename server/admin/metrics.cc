@@ -12,8 +12,8 @@ namespace {
 
 std::string number_text(double value) {
   char text[32];
-  const bool is_whole = std::nearbyint(value) == value && std::abs(value) < 1e15;
-  std::snprintf(text, sizeof text, is_whole ? "%.0f" : "%.9g", value);
+  const bool is_integer = std::nearbyint(value) == value && std::abs(value) < 1e15;
+  std::snprintf(text, sizeof text, is_integer ? "%.0f" : "%.9g", value);
   return text;
 }
 

@@ -127,13 +127,13 @@ std::string info_text(const View& view) {
     }
   }
   const uint64_t epoch = view.cluster != nullptr ? view.cluster->epoch : 0;
-  const bool whole = slots_held == kSlotCount;
+  const bool all_held = slots_held == kSlotCount;
   std::string text;
   const auto line = [&text](std::string_view name, const std::string& value) {
     text += name;
     text += ':' + value + "\r\n";
   };
-  line("cluster_state", whole ? "ok" : "fail");
+  line("cluster_state", all_held ? "ok" : "fail");
   line("cluster_slots_assigned", std::to_string(view.cluster != nullptr ? kSlotCount : 0));
   line("cluster_slots_ok", std::to_string(slots_held));
   line("cluster_slots_pfail", "0");

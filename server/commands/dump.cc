@@ -125,11 +125,11 @@ bool are_parts_of_stream(const std::vector<std::string_view>& items) {
 
 /// The elements of a collection as a payload holds them. False where they are none.
 bool read_elements(uint8_t type, std::string_view value, ElementRequest* request) {
-  const size_t step = has_values(type) ? 2 : 1;
+  const size_t stride = has_values(type) ? 2 : 1;
   ItemReader items(value);
   const size_t count = items.count();
   const bool is_known = (type >= kTypeHash && type <= kTypeList) || type == kTypeStream;
-  if (!is_known || count == 0 || count % step != 0) {
+  if (!is_known || count == 0 || count % stride != 0) {
     return false;
   }
   request->type = type;
@@ -140,7 +140,7 @@ bool read_elements(uint8_t type, std::string_view value, ElementRequest* request
     if (!item) {
       return false;
     }
-    const bool is_score = type == kTypeSortedSet && i % step == 1;
+    const bool is_score = type == kTypeSortedSet && i % stride == 1;
     if (is_score && (item->size() != sizeof(double) || std::isnan(score_of(*item)))) {
       return false;
     }
@@ -282,7 +282,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -296,7 +296,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "4.0.0",
      .complexity = "O(1)",
@@ -320,7 +320,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -334,7 +334,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -351,7 +351,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
@@ -374,7 +374,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
@@ -387,7 +387,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kAsking},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "3.0.0",
      .complexity = "O(N) in the length of the value",

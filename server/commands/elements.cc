@@ -156,17 +156,17 @@ void tell_page(Call& call, Outcome& outcome) {
   ElementRequest request;
   static_cast<void>(decode_request(call.slot().key, &request));
   const bool has_scores = request.type == kTypeSortedSet;
-  const size_t step = has_values(request.type) ? 2 : 1;
+  const size_t stride = has_values(request.type) ? 2 : 1;
   std::vector<std::string_view> matching;
   std::deque<std::string> scores;  // as text
-  for (size_t i = 1; i + step <= items.size(); i += step) {
+  for (size_t i = 1; i + stride <= items.size(); i += stride) {
     if (!glob_match(request.arguments.front(), items[i])) {
       continue;
     }
     matching.push_back(items[i]);
     if (has_scores) {
       matching.push_back(scores.emplace_back(format_double(score_of(items[i + 1]))));
-    } else if (step == 2) {
+    } else if (stride == 2) {
       matching.push_back(items[i + 1]);
     }
   }

@@ -76,8 +76,8 @@ class RunAsOne final : public Stages {
  public:
   /// `keys` view the names of the `watched` ones, or the queue.
   RunAsOne(std::vector<KeyRef> keys, std::vector<WatchedKey> watched,
-           std::vector<TransactionProgram::Action> steps)
-      : keys_(std::move(keys)), watched_(std::move(watched)), program_{{}, std::move(steps)} {}
+           std::vector<TransactionProgram::Action> actions)
+      : keys_(std::move(keys)), watched_(std::move(watched)), program_{{}, std::move(actions)} {}
 
  private:
   void begin(Call& call) override {
@@ -90,7 +90,7 @@ class RunAsOne final : public Stages {
     key_ = request.key.key;
     request.key.key = key_;
     request.value = Value::borrowed(program);
-    request.quorum = quorum_of_steps(call.hub(), request.key, program_.actions);
+    request.quorum = quorum_of_actions(call.hub(), request.key, program_.actions);
     ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
       tell(answered, outcomes.front());
     });
@@ -98,9 +98,9 @@ class RunAsOne final : public Stages {
 
   /// The key that is written last goes first: WAIT speaks of that one.
   void name_keys() {
-    for (const TransactionProgram::Action& step : program_.actions) {
-      if (step.operation.kind != OpKind::kRead) {
-        std::swap(keys_.front(), keys_[place_of(step.operation.key)]);
+    for (const TransactionProgram::Action& action : program_.actions) {
+      if (action.operation.kind != OpKind::kRead) {
+        std::swap(keys_.front(), keys_[place_of(action.operation.key)]);
       }
     }
     for (const KeyRef& key : keys_) {
@@ -109,8 +109,8 @@ class RunAsOne final : public Stages {
       const bool is_watched = seen != watched_.end();
       program_.keys.push_back({key, is_watched, is_watched ? seen->witness : 0});
     }
-    for (TransactionProgram::Action& step : program_.actions) {
-      step.key = place_of(step.operation.key);
+    for (TransactionProgram::Action& action : program_.actions) {
+      action.key = place_of(action.operation.key);
     }
   }
 
@@ -125,16 +125,16 @@ class RunAsOne final : public Stages {
       return;
     }
     Transaction& transaction = call.session().transaction();
-    std::vector<Outcome> steps;
+    std::vector<Outcome> results;
     if (!outcome.applied) {
       transaction.clear();
       call.reply().null_array();
-    } else if (!decode_action_outcomes(outcome.value.bytes(), &steps) ||
-               steps.size() != program_.actions.size()) {
+    } else if (!decode_action_outcomes(outcome.value.bytes(), &results) ||
+               results.size() != program_.actions.size()) {
       transaction.clear();
       call.error(error_text::kUnreadableAnswer);
     } else {
-      transaction.set_answers(std::move(steps));
+      transaction.set_answers(std::move(results));
       start_transaction(call);
     }
   }
@@ -149,19 +149,19 @@ class RunAsOne final : public Stages {
 void exec_as_one(Call& call, std::vector<KeyRef> keys) {
   Session& session = call.session();
   std::vector<WatchedKey> watched = session.watches().take();
-  std::vector<TransactionProgram::Action> steps;
+  std::vector<TransactionProgram::Action> actions;
   const bool is_recorded =
-      session.record_transaction(&steps) &&
+      session.record_transaction(&actions) &&
       // MOVE writes another database, and a SELECT may be refused.
-      std::ranges::all_of(steps, [&keys](const TransactionProgram::Action& step) {
-        return step.operation.key.database == keys.front().database;
+      std::ranges::all_of(actions, [&keys](const TransactionProgram::Action& action) {
+        return action.operation.key.database == keys.front().database;
       });
   if (!is_recorded && QueueDraft::suits(session.transaction())) {
     call.start(std::make_unique<QueueDraft>(call.hub(), std::move(keys), std::move(watched)));
-  } else if (!is_recorded || (watched.empty() && steps.size() < 2)) {
+  } else if (!is_recorded || (watched.empty() && actions.size() < 2)) {
     exec_apart(call, !watched.empty());
   } else {
-    call.start(std::make_unique<RunAsOne>(std::move(keys), std::move(watched), std::move(steps)));
+    call.start(std::make_unique<RunAsOne>(std::move(keys), std::move(watched), std::move(actions)));
   }
 }
 
@@ -335,33 +335,33 @@ void exec_apart(Call& call, bool is_watched) {
   is_watched ? refuse_transaction(call, kNotAsOne) : start_transaction(call);
 }
 
-QuorumSpec quorum_of_steps(SessionHub& hub, const KeyRef& key,
-                           std::span<const TransactionProgram::Action> steps) {
-  QuorumSpec whole;
+QuorumSpec quorum_of_actions(SessionHub& hub, const KeyRef& key,
+                             std::span<const TransactionProgram::Action> actions) {
+  QuorumSpec overall;
   uint8_t read = 0;
   uint8_t write = 0;
   uint8_t durable = 0;
   const auto given = [](uint8_t copies) {
     return copies == QuorumSpec::kAsConfigured ? uint8_t{0} : copies;
   };
-  for (const TransactionProgram::Action& step : steps) {
-    const QuorumSpec& own = step.operation.quorum;
+  for (const TransactionProgram::Action& action : actions) {
+    const QuorumSpec& own = action.operation.quorum;
     // Only primaries count for a transaction.
     read = std::max({read, given(own.r), own.pr});
     write = std::max({write, given(own.w), given(own.dw), own.pw});
     durable = std::max(durable, given(own.dw));
-    if (own.timeout_ms > std::max(whole.timeout_ms, hub.settings().request_timeout_ms)) {
-      whole.timeout_ms = own.timeout_ms;
+    if (own.timeout_ms > std::max(overall.timeout_ms, hub.settings().request_timeout_ms)) {
+      overall.timeout_ms = own.timeout_ms;
     }
   }
   const Keyspace* keyspace = hub.keyspace_of(key);
   const auto above = [](uint8_t asked, uint8_t of_keyspace, uint8_t of_node) {
     return asked > (of_keyspace != 0 ? of_keyspace : of_node) ? asked : QuorumSpec::kAsConfigured;
   };
-  whole.r = above(read, keyspace == nullptr ? 0 : keyspace->read, hub.settings().read_quorum);
-  whole.w = above(write, keyspace == nullptr ? 0 : keyspace->write, hub.settings().write_quorum);
-  whole.dw = above(durable, 0, hub.settings().durable_quorum);
-  return whole;
+  overall.r = above(read, keyspace == nullptr ? 0 : keyspace->read, hub.settings().read_quorum);
+  overall.w = above(write, keyspace == nullptr ? 0 : keyspace->write, hub.settings().write_quorum);
+  overall.dw = above(durable, 0, hub.settings().durable_quorum);
+  return overall;
 }
 
 std::span<const CommandSpec> exec_commands() {

@@ -23,7 +23,7 @@ void exec_apart(Call& call, bool is_watched);
 
 /// Of a transaction on `key`: the most that an action asks for (DPUT ... W 3), and never less than
 /// is configured.
-[[nodiscard]] QuorumSpec quorum_of_steps(SessionHub& hub, const KeyRef& key,
-                                         std::span<const TransactionProgram::Action> steps);
+[[nodiscard]] QuorumSpec quorum_of_actions(SessionHub& hub, const KeyRef& key,
+                                           std::span<const TransactionProgram::Action> actions);
 
 }  // namespace kindred

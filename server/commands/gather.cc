@@ -8,7 +8,7 @@ namespace kindred {
 
 void Gather::start(Call& call) {
   args_ = call.args();
-  total_ = (args_.size() - first_ + step_ - 1) / step_;
+  total_ = (args_.size() - first_ + stride_ - 1) / stride_;
   begin(call);
   if (!take_answers(call)) {
     ask_next(call);
@@ -17,7 +17,7 @@ void Gather::start(Call& call) {
 
 bool Gather::record(Call& call) {
   args_ = call.args();
-  for (size_t index = first_; index < args_.size(); index += step_) {
+  for (size_t index = first_; index < args_.size(); index += stride_) {
     if (!call.record(operation(call, index))) {
       return false;
     }
@@ -28,7 +28,7 @@ bool Gather::record(Call& call) {
 /// Of a transaction that ran as one.
 bool Gather::take_answers(Call& call) {
   for (; answered_ < total_; ++answered_) {
-    Outcome* outcome = call.transaction_answer(operation(call, first_ + answered_ * step_));
+    Outcome* outcome = call.transaction_answer(operation(call, first_ + answered_ * stride_));
     if (outcome == nullptr) {
       return false;
     }
@@ -56,20 +56,20 @@ void Gather::ask_next(Call& call) {
     if (asked_ == total_) {
       return false;
     }
-    if (asked_ - round_begin_ == kPartsMax) {
+    if (asked_ - wave_begin_ == kPartsMax) {
       if (answered_ != asked_) {
         return false;
       }
-      round_begin_ = asked_;
+      wave_begin_ = asked_;
       held_.clear();
     }
-    const size_t index = first_ + asked_ * step_;
+    const size_t index = first_ + asked_ * stride_;
     const Operation next = operation(call, index);
     if (!call.may_ask(next)) {
       return false;
     }
     held_.push_back({call.hub().access_of(next), KeyConflicts::bucket_of(next.key.hash)});
-    const auto part = static_cast<uint32_t>(asked_ - round_begin_);
+    const auto part = static_cast<uint32_t>(asked_ - wave_begin_);
     ++asked_;
     call.ask(next, part);
     return true;
@@ -83,7 +83,7 @@ void Gather::ask_next(Call& call) {
 void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   call.release_key(held_[part].access, held_[part].bucket);
   ++answered_;
-  took(call, round_begin_ + part, outcome);
+  took(call, wave_begin_ + part, outcome);
   ask_next(call);
 }
 

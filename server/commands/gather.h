@@ -13,8 +13,8 @@ namespace kindred {
 /// A command on many keys: one operation a key, asked for in parallel, kPartsMax at a time.
 class Gather : public Task {
  public:
-  /// Keys lie at `first`, `first` + `step`, ... of the arguments.
-  Gather(size_t first, size_t step) : first_(first), step_(step) {}
+  /// Keys lie at `first`, `first` + `stride`, ... of the arguments.
+  Gather(size_t first, size_t stride) : first_(first), stride_(stride) {}
 
   void start(Call& call) final;
   [[nodiscard]] bool record(Call& call) final;
@@ -44,7 +44,7 @@ class Gather : public Task {
   void end(Call& call);
 
   size_t first_;
-  size_t step_;
+  size_t stride_;
   std::span<const std::string_view> args_;
   size_t total_ = 0;
   size_t asked_ = 0;
@@ -53,7 +53,7 @@ class Gather : public Task {
     Access access = Access::kPlain;
     uint8_t bucket = 0;
   };
-  size_t round_begin_ = 0;  // first key of the parts in flight
+  size_t wave_begin_ = 0;   // first key of the parts in flight
   std::vector<Held> held_;  // of the parts in flight
   Pump pump_;
   bool ended_ = false;

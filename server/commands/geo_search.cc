@@ -167,7 +167,7 @@ std::optional<size_t> read_option(Call& call, size_t index, SearchOptions* optio
 }
 
 /// What must be there, and what must not be together.
-bool fit_together(Call& call, const SearchOptions& options) {
+bool are_compatible(Call& call, const SearchOptions& options) {
   const bool searches = is_search(call.spec().id);
   if (options.store_at != 0 && options.told != 0) {
     call.error(std::string("ERR ") + (searches ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS") +
@@ -218,7 +218,7 @@ std::optional<SearchOptions> search_options(Call& call) {
     }
     *index += 1 + *taken;
   }
-  if (!fit_together(call, options)) {
+  if (!are_compatible(call, options)) {
     return std::nullopt;
   }
   GeoSearch& search = options.search;
@@ -340,7 +340,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .categories = {AclCategory::kGeo},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 6},
@@ -359,7 +359,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .arity = -6,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kGeo},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "3.2.10",
      .complexity = "O(N + M log M) for N members, M of them found",
@@ -378,7 +378,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .categories = {AclCategory::kGeo},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 5},
@@ -397,7 +397,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .arity = -5,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kGeo},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "3.2.10",
      .complexity = "O(N + M log M) for N members, M of them found",
@@ -413,7 +413,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .arity = -7,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kGeo},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "6.2.0",
      .complexity = "O(N + M log M) for N members, M of them found",
@@ -431,7 +431,7 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .categories = {AclCategory::kGeo},
      .keys = {.first = 1,
               .last = 2,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
               .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",

@@ -17,7 +17,7 @@ namespace {
 /// thread costs more than the message.
 constexpr uint64_t kSayAgainMs = 1000;
 constexpr uint64_t kSayAgainSpreadMs = 400;
-constexpr uint64_t kSayTogetherMs = 100;
+constexpr uint64_t kSayAtOnceMs = 100;
 
 constexpr std::string_view kUnblockedByClient = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 constexpr std::string_view kUnblockedByStop =
@@ -167,7 +167,7 @@ void KeyWait::say_of_all(AwaitPart part) {
 void KeyWait::set_time(Call& call) {
   const uint64_t now_ms = call.service().mono_ms();
   const uint64_t due_ms = now_ms + kSayAgainMs + call.hub().random() % kSayAgainSpreadMs;
-  const uint64_t next_ms = (due_ms / kSayTogetherMs + 1) * kSayTogetherMs;
+  const uint64_t next_ms = (due_ms / kSayAtOnceMs + 1) * kSayAtOnceMs;
   const uint64_t end_ms = ends_ms_ > now_ms ? ends_ms_ : next_ms;
   call.hub().await_time(call.session(), std::min(next_ms, end_ms));
 }

@@ -143,7 +143,7 @@ class Wait final : public Task {
                                       : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
     // A try that ended early has nobody left to wait for.
     const bool is_wanted = !call.session().is_closed() && !call.hub().is_stopping();
-    const bool may_grow = is_wanted && now_ms - asked_at_ms_ >= round_ms_ / 2;
+    const bool may_grow = is_wanted && now_ms - asked_at_ms_ >= ask_ms_ / 2;
     if (reached_ >= copies_ || now_ms >= until_ms_ || !may_grow) {
       call.reply().integer(reached_);
       return;
@@ -152,12 +152,12 @@ class Wait final : public Task {
   }
 
  private:
-  static constexpr uint64_t kRoundMs = 1000;
+  static constexpr uint64_t kAskMs = 1000;
 
   void ask(Call& call) {
     asked_at_ms_ = call.now_ms();
     const uint64_t left_ms = until_ms_ > asked_at_ms_ ? until_ms_ - asked_at_ms_ : 1;
-    round_ms_ = std::min(left_ms, kRoundMs);
+    ask_ms_ = std::min(left_ms, kAskMs);
     Operation operation;
     operation.kind = OpKind::kSpread;
     operation.key = call.hub().layout().client_key(call.session().last_written_database(),
@@ -166,7 +166,7 @@ class Wait final : public Task {
     if (const Dot& dot = call.session().last_written_dot(); !dot.is_zero()) {
       operation.context.covered.add_dot(dot);
     }
-    operation.quorum.timeout_ms = static_cast<uint32_t>(round_ms_);
+    operation.quorum.timeout_ms = static_cast<uint32_t>(ask_ms_);
     bucket_ = KeyConflicts::bucket_of(operation.key.hash);
     access_ = call.hub().access_of(operation);
     call.ask(operation, 0);
@@ -175,7 +175,7 @@ class Wait final : public Task {
   int64_t copies_;
   uint64_t until_ms_;
   uint64_t asked_at_ms_ = 0;
-  uint64_t round_ms_ = 0;
+  uint64_t ask_ms_ = 0;
   int64_t reached_ = 0;
   Access access_ = Access::kPlain;
   uint8_t bucket_ = 0;
@@ -278,7 +278,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kWrite},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .step = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
@@ -292,7 +292,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
@@ -306,7 +306,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
@@ -319,7 +319,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "1.2.0",
      .complexity = "O(1)",
@@ -332,7 +332,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
@@ -345,7 +345,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "2.2.0",
      .complexity = "O(1)",
@@ -358,7 +358,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
@@ -371,7 +371,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
@@ -384,7 +384,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
@@ -397,7 +397,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
@@ -411,7 +411,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "3.2.1",
      .complexity = "O(N) in the number of keys",
@@ -425,7 +425,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
@@ -439,7 +439,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
@@ -452,7 +452,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .step = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
      .group = "generic",
      .since = "4.0.0",
      .complexity = "O(N) in the number of keys",

@@ -218,7 +218,7 @@ constexpr CommandSpec kLcsCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kString},
-     .keys = {.first = 1, .last = 2, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "string",
      .since = "7.0.0",
      .complexity = "O(N*M) in the lengths of the values",

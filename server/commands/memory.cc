@@ -233,7 +233,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
      .needs_cluster = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",

@@ -47,16 +47,16 @@ std::optional<ListEnd> list_end_argument(Call& call, size_t index) {
   return std::nullopt;
 }
 
-MoveElement::Steps MoveElement::steps() const {
-  return {Step{1, request_at(What::kListEnd, from_), Link::kTakeElement},
-          Step{2, push_at(to_), Link::kPushElement},
-          Step{1, request_at(What::kPop, from_), Link::kIfSo}};
+MoveElement::Actions MoveElement::actions() const {
+  return {Action{1, request_at(What::kListEnd, from_), Link::kTakeElement},
+          Action{2, push_at(to_), Link::kPushElement},
+          Action{1, request_at(What::kPop, from_), Link::kIfSo}};
 }
 
 bool MoveElement::record_stages(Call& call) {
-  for (const Step& step : steps()) {
-    const KeyRef key = operation(call, OpKind::kModify, step.key).key;
-    if (!call.record(request_operation(key, step.request, &bytes_[0]), step.link)) {
+  for (const Action& action : actions()) {
+    const KeyRef key = operation(call, OpKind::kModify, action.key).key;
+    if (!call.record(request_operation(key, action.request, &bytes_[0]), action.link)) {
       return false;
     }
   }
@@ -65,9 +65,9 @@ bool MoveElement::record_stages(Call& call) {
 
 void MoveElement::tell_stages(Call& call) {
   std::vector<Outcome*> outcomes;
-  for (const Step& step : steps()) {
-    const KeyRef key = operation(call, OpKind::kModify, step.key).key;
-    outcomes.push_back(call.transaction_answer(request_operation(key, step.request, &bytes_[0])));
+  for (const Action& action : actions()) {
+    const KeyRef key = operation(call, OpKind::kModify, action.key).key;
+    outcomes.push_back(call.transaction_answer(request_operation(key, action.request, &bytes_[0])));
   }
   tell(call, *outcomes[0], *outcomes[1]);
 }
@@ -96,13 +96,13 @@ void MoveElement::begin(Call& call) {
   const KeyRef source = operation(call, OpKind::kRead, 1).key;
   const KeyRef destination = operation(call, OpKind::kRead, 2).key;
   if (source.partition == destination.partition) {
-    run_together(call);
+    run_as_one(call);
   } else {
     look(call);
   }
 }
 
-void MoveElement::run_together(Call& call) {
+void MoveElement::run_as_one(Call& call) {
   TransactionProgram program;
   const KeyRef source = operation(call, OpKind::kModify, 1).key;
   const KeyRef destination = operation(call, OpKind::kModify, 2).key;
@@ -111,21 +111,21 @@ void MoveElement::run_together(Call& call) {
     program.keys.push_back({destination});
   }
   std::array<std::string, 3> requests;
-  for (const Step& step : steps()) {
-    const size_t key = step.key == 2 ? program.keys.size() - 1 : 0;
+  for (const Action& action : actions()) {
+    const size_t key = action.key == 2 ? program.keys.size() - 1 : 0;
     Operation operation =
-        request_operation(program.keys[key].ref, step.request, &requests[program.actions.size()]);
+        request_operation(program.keys[key].ref, action.request, &requests[program.actions.size()]);
     operation.flags |= call.hub().flags_for_events();
-    program.actions.push_back({key, operation, step.link});
+    program.actions.push_back({key, operation, action.link});
   }
-  Operation together;
-  together.kind = OpKind::kModify;
-  together.modification = Modification::kTransaction;
-  together.key = source;
+  Operation as_one;
+  as_one.kind = OpKind::kModify;
+  as_one.modification = Modification::kTransaction;
+  as_one.key = source;
   bytes_[0] = encode_program(program);
-  together.value = Value::borrowed(bytes_[0]);
-  put_in_line(&together);
-  ask_one(call, together, [this](Call& answered, std::vector<Outcome>& outcomes) {
+  as_one.value = Value::borrowed(bytes_[0]);
+  put_in_line(&as_one);
+  ask_one(call, as_one, [this](Call& answered, std::vector<Outcome>& outcomes) {
     if (is_refused(answered, outcomes)) {
       return;
     }

@@ -35,19 +35,19 @@ class MoveElement : public Stages {
   virtual void put_in_line(Operation*) const {}
 
  private:
-  struct Step {
+  struct Action {
     size_t key;  // argument
     ElementRequest request;
     TransactionProgram::Link link;
   };
-  using Steps = std::array<Step, 3>;
+  using Actions = std::array<Action, 3>;
   /// Look, push, take. So a list that is rotated is never empty, and keeps its lifetime.
-  Steps steps() const;
+  Actions actions() const;
 
   bool record_stages(Call& call) override;
   void tell_stages(Call& call) override;
 
-  void run_together(Call& call);
+  void run_as_one(Call& call);
   void tell(Call& call, const Outcome& looked, const Outcome& pushed);
   /// True where something failed: then the reply is written, or this goes on by none_found().
   bool is_refused(Call& call, std::span<const Outcome> outcomes);

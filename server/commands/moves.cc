@@ -50,15 +50,15 @@ class CopyTo : public Stages {
  private:
   bool record_stages(Call& call) final {
     return call.record(operation(call, OpKind::kRead, 1), Link::kTake) &&
-           call.record(put_step(call), Link::kPut) &&
-           (!removes_source() || call.record(delete_step(call), Link::kIfSo));
+           call.record(put_action(call), Link::kPut) &&
+           (!removes_source() || call.record(delete_action(call), Link::kIfSo));
   }
 
   void tell_stages(Call& call) final {
     const Outcome& taken = *call.transaction_answer(operation(call, OpKind::kRead, 1));
-    const Outcome& put = *call.transaction_answer(put_step(call));
+    const Outcome& put = *call.transaction_answer(put_action(call));
     if (removes_source()) {
-      static_cast<void>(call.transaction_answer(delete_step(call)));
+      static_cast<void>(call.transaction_answer(delete_action(call)));
     }
     if (call.failed(taken) || call.failed(put)) {
       return;
@@ -76,18 +76,18 @@ class CopyTo : public Stages {
     return call.hub().layout().client_key(target_.database, arg(target_.argument));
   }
 
-  Operation put_step(Call& call) const {
-    Operation step;
+  Operation put_action(Call& call) const {
+    Operation action;
     pack_change(string_change::ConditionalSet{.terms = {.if_absent = target_.only_if_absent}},
-                &step);
-    step.key = target_key(call);
-    return step;
+                &action);
+    action.key = target_key(call);
+    return action;
   }
 
-  Operation delete_step(Call& call) const {
-    Operation step = operation(call, OpKind::kModify, 1);
-    pack_change(string_change::Delete{}, &step);
-    return step;
+  Operation delete_action(Call& call) const {
+    Operation action = operation(call, OpKind::kModify, 1);
+    pack_change(string_change::Delete{}, &action);
+    return action;
   }
 
   void begin(Call& call) final {
@@ -402,7 +402,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .keys = {.first = 1,
               .last = 2,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
      .group = "generic",
@@ -420,7 +420,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}},
      .group = "generic",
      .since = "1.0.0",
@@ -436,7 +436,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .categories = {AclCategory::kString},
-     .keys = {.first = 1, .last = -1, .step = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
+     .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
      .group = "string",
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
@@ -454,7 +454,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .keys = {.first = 1,
               .last = 2,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
      .group = "generic",
@@ -472,7 +472,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .keys = {.first = 1,
               .last = 2,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
               .rest = {KeyFlag::kOw, KeyFlag::kInsert}},
      .group = "generic",

@@ -120,7 +120,7 @@ bool QueueDraft::run_next(Call& call) {
 }
 
 bool QueueDraft::run_command(Call& call, const CommandSpec& spec) {
-  const size_t first_step = keys_.draft().steps().size();
+  const size_t first_action = keys_.draft().actions().size();
   keys_.begin_command();
   const auto status = commands_.run_unseen(spec, args_, call.session().resp_version(), &keys_);
   keys_.end_command(spec);
@@ -134,7 +134,7 @@ bool QueueDraft::run_command(Call& call, const CommandSpec& spec) {
   }
   if (is_on_versions(spec)) {
     of_versions_.push_back(
-        {drafted_.size(), first_step, keys_.draft().steps().size() - first_step});
+        {drafted_.size(), first_action, keys_.draft().actions().size() - first_action});
     return keep(call, {});
   }
   Transaction::Drafted drafted;
@@ -208,7 +208,7 @@ void QueueDraft::write(Call& call) {
   Operation request = keys_.draft().transaction(claim_.has_value());
   written_key_ = request.key.key;
   request.key.key = written_key_;
-  request.quorum = quorum_of_steps(call.hub(), request.key, keys_.draft().steps());
+  request.quorum = quorum_of_actions(call.hub(), request.key, keys_.draft().actions());
   ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
     written(answered, outcomes.front());
   });
@@ -262,11 +262,11 @@ void QueueDraft::release_claim(Call& call) {
 bool QueueDraft::take_versions(std::string_view outcomes) {
   std::vector<Outcome> results;
   if (!of_versions_.empty() && (!decode_action_outcomes(outcomes, &results) ||
-                                results.size() != keys_.draft().steps().size())) {
+                                results.size() != keys_.draft().actions().size())) {
     return false;
   }
   for (const OfVersions& one : of_versions_) {
-    std::ranges::move(std::span(results).subspan(one.first_step, one.steps),
+    std::ranges::move(std::span(results).subspan(one.first_action, one.actions),
                       std::back_inserter(drafted_[one.command].answers));
   }
   return true;

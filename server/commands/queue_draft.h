@@ -40,8 +40,8 @@ class QueueDraft final : public Stages {
   /// The actions of a command whose reply tells dots, which only the owner can give.
   struct OfVersions {
     size_t command = 0;
-    size_t first_step = 0;
-    size_t steps = 0;
+    size_t first_action = 0;
+    size_t actions = 0;
   };
 
   void begin(Call& call) override;

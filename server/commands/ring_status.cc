@@ -49,10 +49,10 @@ Holdings holdings(const ClusterDocument& cluster) {
 }
 
 /// In percent: "33.3".
-std::string share_text(uint64_t part, uint64_t whole) {
+std::string share_text(uint64_t part, uint64_t total) {
   char text[16];
   std::snprintf(text, sizeof(text), "%.1f",
-                whole == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(whole));
+                total == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(total));
   return text;
 }
 

@@ -12,7 +12,7 @@
 namespace kindred {
 
 /// A script's Draft as commands see it: by the names of keys.
-class ScriptKeys final : public StepRunner {
+class ScriptKeys final : public ActionPerformer {
  public:
   explicit ScriptKeys(SessionHub& hub) : hub_(hub) {}
 
@@ -41,9 +41,9 @@ class ScriptKeys final : public StepRunner {
   const std::vector<std::string>& missing() const { return missing_; }
   /// It named a key of another database than the known ones, and has failed for that.
   bool has_met_other_database() const { return has_met_other_database_; }
-  Outcome run(const TransactionProgram::Action& step) override;
+  Outcome run(const TransactionProgram::Action& action) override;
 
-  bool has_written() const { return !draft_.steps().empty(); }
+  bool has_written() const { return !draft_.actions().empty(); }
   /// Tells those who listen to changes of keys. False where the actions did not come to what the
   /// script saw.
   [[nodiscard]] bool publish(std::string_view outcomes);

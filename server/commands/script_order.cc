@@ -81,14 +81,14 @@ void ScriptRun::claim_slot() {
 bool ScriptRun::go_alone(Call& call) {
   const bool is_alone = session_.let_script_go_alone(sequence_);
   if (!is_alone) {
-    step_aside(call);
+    stand_aside(call);
   }
   return is_alone;
 }
 
 /// It gives up its run, which had no effect, and begins again as its connection's first command.
 /// It holds nothing meanwhile, so no other client waits with it.
-void ScriptRun::step_aside(Call& call) {
+void ScriptRun::stand_aside(Call& call) {
   leave();
   defer();
   session_.hold_script(sequence_);
@@ -123,7 +123,7 @@ bool ScriptRun::admit(Call& call) {
   } else if (hub_.is_stopping()) {
     fail(call, error_text::kStopping);
   } else {
-    step_aside(call);
+    stand_aside(call);
   }
   return false;
 }

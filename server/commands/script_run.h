@@ -118,7 +118,7 @@ class ScriptRun final : public Task, private RunningScript {
   void let_other_workers_go();
   void claim_slot();
   bool go_alone(Call& call);
-  void step_aside(Call& call);
+  void stand_aside(Call& call);
   void defer();
   bool is_held_back() const;
   bool admit(Call& call);

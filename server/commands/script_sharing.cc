@@ -31,11 +31,11 @@ void ScriptRun::run_sharers() {
     if (place_->runner->is_turn_over() || !next.may_share(*this)) {
       return;
     }
-    const size_t steps = keys_.draft().steps().size();
+    const size_t actions = keys_.draft().actions().size();
     next.is_sharer_ = next.run_with(*this);
     next.give_place_back();
     if (!next.is_sharer_) {
-      return keys_.draft().cut_off(steps);  // it runs again when its turn has come
+      return keys_.draft().cut_off(actions);  // it runs again when its turn has come
     }
   }
 }

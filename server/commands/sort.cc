@@ -342,7 +342,7 @@ constexpr CommandSpec kSortCommands[] = {
                     AclCategory::kDangerous},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 2},
@@ -362,7 +362,7 @@ constexpr CommandSpec kSortCommands[] = {
      .flags = {CommandFlag::kReadonly, CommandFlag::kMovablekeys},
      .categories = {AclCategory::kSet, AclCategory::kSortedset, AclCategory::kList,
                     AclCategory::kDangerous},
-     .keys = {.first = 1, .last = 1, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "7.0.0",
      .complexity =

@@ -240,7 +240,7 @@ class CombineSorted final : public StoreMembers {
     return std::isnan(score * weight) && (taken_ == 0 || is_union_) ? 0 : score * weight;
   }
 
-  double together(double a, double b) const {
+  double aggregated(double a, double b) const {
     switch (options_.aggregate) {
       case CombineOptions::Aggregate::kMin:
         return std::min(a, b);
@@ -283,7 +283,7 @@ class CombineSorted final : public StoreMembers {
     } else if (is_union_) {
       for (const auto& [name, score] : next) {
         const auto [place, is_new] = members_.try_emplace(name, score);
-        place->second = is_new ? score : together(place->second, score);
+        place->second = is_new ? score : aggregated(place->second, score);
       }
     } else {
       for (auto member = members_.begin(); member != members_.end();) {
@@ -291,7 +291,7 @@ class CombineSorted final : public StoreMembers {
         if (other == next.end()) {
           member = members_.erase(member);
         } else {
-          member->second = together(member->second, other->second);
+          member->second = aggregated(member->second, other->second);
           ++member;
         }
       }
@@ -386,7 +386,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 2,
               .last = -1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 1},
      .group = "sorted-set",
@@ -404,7 +404,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
               .rest = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 2},
@@ -423,7 +423,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 2,
               .last = -1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 1},
      .group = "sorted-set",
@@ -442,7 +442,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 2,
               .last = -1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 1},
      .group = "sorted-set",
@@ -460,7 +460,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
               .rest = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 2},
@@ -480,7 +480,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 1,
               .last = 2,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
               .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "sorted-set",
@@ -498,7 +498,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 2,
               .last = -1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 1},
      .group = "sorted-set",
@@ -517,7 +517,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .categories = {AclCategory::kSortedset},
      .keys = {.first = 1,
               .last = 1,
-              .step = 1,
+              .stride = 1,
               .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
               .rest = {KeyFlag::kRo, KeyFlag::kAccess},
               .count_at = 2},

@@ -111,7 +111,7 @@ void tell_groups(Call& call, Outcome& outcome) {
 }
 
 void run_xinfo_groups(Call& call) {
-  ask_for_parts(call, 1, stream_flag::kWholeGroups, tell_groups);
+  ask_for_parts(call, 1, stream_flag::kFullGroups, tell_groups);
 }
 
 void tell_consumers(Call& call, Outcome& outcome) {
@@ -140,13 +140,13 @@ void tell_consumers(Call& call, Outcome& outcome) {
 }
 
 void run_xinfo_consumers(Call& call) {
-  ask_for_parts(call, 1, stream_flag::kWholeGroups, tell_consumers);
+  ask_for_parts(call, 1, stream_flag::kFullGroups, tell_consumers);
 }
 
 /// The fields that XINFO STREAM has with and without FULL.
 void write_figures(const Stream& stream, ReplyWriter& reply) {
-  constexpr uint64_t kEntriesTogether = 100;  // Redis's stream-node-max-entries
-  const uint64_t keys = (stream.length + kEntriesTogether - 1) / kEntriesTogether;
+  constexpr uint64_t kEntriesANode = 100;  // Redis's stream-node-max-entries
+  const uint64_t keys = (stream.length + kEntriesANode - 1) / kEntriesANode;
   write_number("length", stream.length, reply);
   write_number("radix-tree-keys", keys, reply);
   write_number("radix-tree-nodes", keys + 1, reply);
@@ -196,8 +196,8 @@ void write_pending(std::span<const PendingEntry* const> pending, bool names_cons
   }
 }
 
-void write_whole_group(const Stream& stream, std::string_view name, const StreamGroup& group,
-                       size_t count, ReplyWriter& reply) {
+void write_full_group(const Stream& stream, std::string_view name, const StreamGroup& group,
+                      size_t count, ReplyWriter& reply) {
   reply.map(7);
   reply.bulk("name");
   reply.bulk(name);
@@ -223,7 +223,7 @@ void write_whole_group(const Stream& stream, std::string_view name, const Stream
   }
 }
 
-void tell_whole_stream(Call& call, Outcome& outcome) {
+void tell_full_stream(Call& call, Outcome& outcome) {
   const auto stream = stream_told(call, outcome);
   if (!stream) {
     return;
@@ -241,7 +241,7 @@ void tell_whole_stream(Call& call, Outcome& outcome) {
   reply.bulk("groups");
   reply.array(stream->groups.size());
   for (const auto& [name, group] : stream->groups) {
-    write_whole_group(*stream, name, group, count, reply);
+    write_full_group(*stream, name, group, count, reply);
   }
 }
 
@@ -266,7 +266,7 @@ void run_xinfo_stream(Call& call) {
     count = *given < 0 ? kUsualCount : *given;
   }
   call.slot().number = count;
-  ask_for_parts(call, count, stream_flag::kWholeGroups, tell_whole_stream);
+  ask_for_parts(call, count, stream_flag::kFullGroups, tell_full_stream);
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {
@@ -277,7 +277,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kStream},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -291,7 +291,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kStream},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -314,7 +314,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kStream},
-     .keys = {.first = 2, .last = 2, .step = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .keys = {.first = 2, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",

@@ -72,7 +72,7 @@ constexpr CommandSpec kWatchCommands[] = {
      .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast, CommandFlag::kAllowBusy},
      .categories = {AclCategory::kTransaction},
-     .keys = {.first = 1, .last = -1, .step = 1, .flags = {KeyFlag::kRo}},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "transactions",
      .since = "2.2.0",
      .complexity = "O(N) in the number of keys",

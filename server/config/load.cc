@@ -81,7 +81,7 @@ std::string resolve(std::string* host, std::string_view directive) {
 }
 
 // What single directives can't see.
-std::string check_whole(Config* config) {
+std::string check_across_directives(Config* config) {
   for (std::string& host : config->bind) {
     std::string error = resolve(&host, "bind");
     if (!error.empty()) {
@@ -186,7 +186,7 @@ LoadedConfig load_config(const std::vector<std::string>& arguments) {
     loaded.error = apply_flags(flags, &loaded.config);
   }
   if (loaded.error.empty()) {
-    const std::string wrong = check_whole(&loaded.config);
+    const std::string wrong = check_across_directives(&loaded.config);
     if (!wrong.empty()) {
       loaded.error = (flags.file.empty() ? "command line" : flags.file) + ": " + wrong;
     }

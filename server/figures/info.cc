@@ -42,10 +42,10 @@ std::string human_bytes(uint64_t bytes) {
   return text;
 }
 
-std::string ratio(uint64_t part, uint64_t whole) {
+std::string ratio(uint64_t part, uint64_t total) {
   char text[32];
   std::snprintf(text, sizeof text, "%.2f",
-                static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1)));
+                static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1)));
   return text;
 }
 

@@ -150,11 +150,11 @@ class PeerLinks::Incoming final : public TcpHandler {
       return true;
     }
     ++owner_.metrics_.frames_received;
-    const boost::intrusive_ptr<ByteBlock> whole = large_.take();
-    const Frame frame = frame_in(*whole);
+    const boost::intrusive_ptr<ByteBlock> assembled = large_.take();
+    const Frame frame = frame_in(*assembled);
     const bool is_good = frame.header.kind != FrameKind::kHello &&
                          frame.header.kind != FrameKind::kPart &&
-                         owner_.events_.large_frame_arrived(from_, frame, whole);
+                         owner_.events_.large_frame_arrived(from_, frame, assembled);
     if (!is_good) {
       reject("malformed content");
     }

@@ -290,7 +290,7 @@ class Node final : public NodeControl,
   void frame_moves(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
   [[nodiscard]] bool frame_arrived(const LinkHello& from, const Frame& frame) override;
   [[nodiscard]] bool large_frame_arrived(const LinkHello& from, const Frame& frame,
-                                         const boost::intrusive_ptr<ByteBlock>& whole) override;
+                                         const boost::intrusive_ptr<ByteBlock>& assembled) override;
   void keep_early(const LinkHello& from, const Frame& frame);
   void tell_skills(NodeId peer, PeerSkills skills);
   void take_early();

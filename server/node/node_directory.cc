@@ -35,7 +35,7 @@ std::string sync_path(const std::string& path, int flags) {
   return closed(descriptor, ::fsync(descriptor) == 0 ? "" : failure("can't sync", path));
 }
 
-std::string write_whole(const std::string& path, std::string_view content) {
+std::string write_content(const std::string& path, std::string_view content) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   if (file < 0) {
     return failure("can't write", path);
@@ -110,7 +110,7 @@ bool NodeDirectory::remove(const std::string& name) const {
 
 std::string replace_file(const std::string& path, std::string_view content) {
   const std::string aside = path + ".new";
-  std::string error = write_whole(aside, content);
+  std::string error = write_content(aside, content);
   if (error.empty() && ::rename(aside.c_str(), path.c_str()) != 0) {
     error = failure("can't rename", aside);
   }

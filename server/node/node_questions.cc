@@ -115,7 +115,7 @@ void Node::route_data(NodeId from, const Frame& frame) {
 
 // One message, which belongs to one worker: it gets the bytes as they are.
 bool Node::large_frame_arrived(const LinkHello& from, const Frame& frame,
-                               const boost::intrusive_ptr<ByteBlock>& whole) {
+                               const boost::intrusive_ptr<ByteBlock>& assembled) {
   if (frame.header.kind != FrameKind::kData || document_ == nullptr || installs_missing_ > 0) {
     return frame_arrived(from, frame);
   }
@@ -132,9 +132,9 @@ bool Node::large_frame_arrived(const LinkHello& from, const Frame& frame,
     receiver = receiver_of(*message, [this](uint16_t partition) { return worker_of(partition); });
   }
   if (receiver == 0) {
-    workers_.front()->receive_large(from.node, frame, whole);
+    workers_.front()->receive_large(from.node, frame, assembled);
   } else if (receiver < worker_count_) {
-    workers_.front()->send_to(receiver, ArrivedLargeFrame{from.node, whole});
+    workers_.front()->send_to(receiver, ArrivedLargeFrame{from.node, assembled});
   }
   return true;
 }

@@ -7,7 +7,7 @@
 namespace kindred {
 
 namespace {
-constexpr uint64_t kYieldingUs = 4 * Membership::kRoundUs;  // good for so long after it was said
+constexpr uint64_t kYieldingUs = 4 * Membership::kBeatUs;  // good for so long after it was said
 }
 
 void Node::tell_ring_figures(Asker asker) {

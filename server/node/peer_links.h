@@ -35,9 +35,10 @@ class PeerLinkEvents {
   /// A verified frame of any kind but kHello; its payload holds during the call. False: malformed,
   /// the link is to be closed.
   [[nodiscard]] virtual bool frame_arrived(const LinkHello& from, const Frame& frame) = 0;
-  /// The same for one that came in parts. Who keeps it, or a part of it, keeps `whole`.
-  [[nodiscard]] virtual bool large_frame_arrived(const LinkHello& from, const Frame& frame,
-                                                 const boost::intrusive_ptr<ByteBlock>& /*whole*/) {
+  /// The same for one that came in parts. Who keeps it, or a part of it, keeps `assembled`.
+  [[nodiscard]] virtual bool large_frame_arrived(
+      const LinkHello& from, const Frame& frame,
+      const boost::intrusive_ptr<ByteBlock>& /*assembled*/) {
     return frame_arrived(from, frame);
   }
   /// Bytes that were no good; the link is being closed.

@@ -63,10 +63,10 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// Reads a data frame of a peer; false where it is malformed.
   [[nodiscard]] bool receive_frame(NodeId from, const Frame& frame);
   void receive(NodeId from, const Message& message);
-  /// The same for a frame that lies in `whole`, of which nothing large is copied. Others may read
-  /// no more of it.
+  /// The same for a frame that lies in `assembled`, of which nothing large is copied. Others may
+  /// read no more of it.
   [[nodiscard]] bool receive_large(NodeId from, const Frame& frame,
-                                   const boost::intrusive_ptr<ByteBlock>& whole);
+                                   const boost::intrusive_ptr<ByteBlock>& assembled);
   /// Steps for what storage has finished; true where there was anything.
   bool deliver_storage();
   /// Sends what the steps of this turn gathered: storage batch and peer frames.

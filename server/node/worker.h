@@ -93,7 +93,8 @@ class Worker final : public ShardOutlet {
   /// See Shard::set_skills(); also before there is a shard.
   void set_skills(NodeId peer, PeerSkills skills);
   void receive_frame(NodeId from, const Frame& frame);
-  void receive_large(NodeId from, const Frame& frame, const boost::intrusive_ptr<ByteBlock>& whole);
+  void receive_large(NodeId from, const Frame& frame,
+                     const boost::intrusive_ptr<ByteBlock>& assembled);
   void serve(const NewClient& client) {
     clients_.serve(client.socket, client.tls.get(), config_->tcp_keepalive_s);
   }

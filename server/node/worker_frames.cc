@@ -18,14 +18,14 @@ void Worker::handle(ArrivedFrame& arrived) {
 }
 
 void Worker::handle(ArrivedLargeFrame& arrived) {
-  receive_large(arrived.from, frame_in(*arrived.whole), arrived.whole);
+  receive_large(arrived.from, frame_in(*arrived.assembled), arrived.assembled);
 }
 
 void Worker::receive_large(NodeId from, const Frame& frame,
-                           const boost::intrusive_ptr<ByteBlock>& whole) {
+                           const boost::intrusive_ptr<ByteBlock>& assembled) {
   if (driver_) {
     refresh_now();
-    static_cast<void>(driver_->receive_large(from, frame, whole));
+    static_cast<void>(driver_->receive_large(from, frame, assembled));
   }
 }
 

@@ -75,7 +75,7 @@ struct ArrivedFrame {
 };
 struct ArrivedLargeFrame {
   NodeId from = 0;
-  boost::intrusive_ptr<ByteBlock> whole;
+  boost::intrusive_ptr<ByteBlock> assembled;
 };
 /// A worker's messages for a peer, as a data frame; to worker 0, which has the links.
 struct DepartingFrame {

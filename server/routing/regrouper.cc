@@ -15,7 +15,7 @@ constexpr uint64_t kClosingMsMax = 3000;
 constexpr uint64_t kRestMs = 250;
 constexpr uint64_t kComplaintMs = 10'000;
 /// A request that ends while the first pass goes may leave a hint at a member that has answered.
-constexpr unsigned kQuietRounds = 2;
+constexpr unsigned kQuietPasses = 2;
 
 constexpr std::string_view kNotQuiet =
     "TRYAGAIN keys are moved only while all members are up, no hints wait and no flush is being "
@@ -57,7 +57,7 @@ void Regrouper::tick(uint64_t now_ms) {
   }
   if (std::exchange(driven_, regrouping.since_epoch) != regrouping.since_epoch) {
     closes_until_ms_ = now_ms + kClosingMsMax;
-    quiet_rounds_ = 0;
+    quiet_passes_ = 0;
     has_carried_ = false;
     ports_.tell_operator("Moving keys to the places that their keyspaces give them");
   }
@@ -88,20 +88,20 @@ void Regrouper::start_when_quiet() {
 }
 
 void Regrouper::close(const Regrouping& regrouping) {
-  if (quiet_rounds_ >= kQuietRounds || KINDRED_BUG(closing_not_awaited)) {
-    return take_step(begin_carrying, regrouping.since_epoch);
+  if (quiet_passes_ >= kQuietPasses || KINDRED_BUG(closing_not_awaited)) {
+    return enter_phase(begin_carrying, regrouping.since_epoch);
   }
   if (now_ms_ >= closes_until_ms_) {
-    return take_step(give_up_regrouping, regrouping.since_epoch);
+    return enter_phase(give_up_regrouping, regrouping.since_epoch);
   }
   ask_members([this](const MembersState& members) {
-    quiet_rounds_ = is_quiet(members) ? quiet_rounds_ + 1 : 0;
+    quiet_passes_ = is_quiet(members) ? quiet_passes_ + 1 : 0;
   });
 }
 
 void Regrouper::carry(const Regrouping& regrouping) {
   if (has_carried_) {
-    return take_step(end_regrouping, regrouping.since_epoch);
+    return enter_phase(end_regrouping, regrouping.since_epoch);
   }
   is_waiting_ = true;
   ports_.carry_all([this](bool ok, uint64_t keys) {
@@ -144,10 +144,10 @@ void Regrouper::ask_members(std::function<void(const MembersState&)> then) {
 }
 
 /// One that fails is tried again, or was taken by another node.
-void Regrouper::take_step(std::string (*step)(uint64_t, ClusterDocument*), uint64_t since_epoch) {
+void Regrouper::enter_phase(std::string (*edit)(uint64_t, ClusterDocument*), uint64_t since_epoch) {
   is_waiting_ = true;
   ports_.edit_document(
-      [step, since_epoch](ClusterDocument* next) { return step(since_epoch, next); },
+      [edit, since_epoch](ClusterDocument* next) { return edit(since_epoch, next); },
       [this](std::string_view error, uint64_t /*epoch*/) {
         is_waiting_ = false;
         rests_until_ms_ = error.empty() ? 0 : now_ms_ + kRestMs;

@@ -66,7 +66,7 @@ class Regrouper {
   void carry(const Regrouping& regrouping);
   void answer_when_swept();
   void ask_members(std::function<void(const MembersState&)> then);
-  void take_step(std::string (*step)(uint64_t, ClusterDocument*), uint64_t since_epoch);
+  void enter_phase(std::string (*edit)(uint64_t, ClusterDocument*), uint64_t since_epoch);
   void answer(std::string_view error);
 
   const NodeId self_;
@@ -79,7 +79,7 @@ class Regrouper {
   // Of the regrouping that it drives.
   uint64_t driven_ = 0;  // its since_epoch
   uint64_t closes_until_ms_ = 0;
-  unsigned quiet_rounds_ = 0;
+  unsigned quiet_passes_ = 0;
   bool has_carried_ = false;
 };
 

@@ -82,9 +82,9 @@ bool Call::record(const Operation& operation, TransactionProgram::Link link) {
   if (!fits) {
     return false;
   }
-  Operation step = operation;
-  step.flags |= hub().flags_for_events();
-  session_.transaction().record(step, link);
+  Operation action = operation;
+  action.flags |= hub().flags_for_events();
+  session_.transaction().record(action, link);
   return true;
 }
 
@@ -183,8 +183,8 @@ void Call::start(std::unique_ptr<Task> task) {
   started.start(*this);
 }
 
-bool Call::must_wait(OpKind kind, size_t first, size_t step) {
-  for (size_t i = first; i < args_.size(); i += step) {
+bool Call::must_wait(OpKind kind, size_t first, size_t stride) {
+  for (size_t i = first; i < args_.size(); i += stride) {
     if (!may_ask(operation(kind, i))) {
       stalled_ = true;
       return true;

@@ -84,9 +84,9 @@ class Call {
   /// What the operation came to in a transaction that ran as one; null where it is to be asked for.
   /// Good until the transaction's end.
   Outcome* transaction_answer(const Operation& operation);
-  /// True where a request in flight on one of the keys (from `first`, every `step`) is in the way
+  /// True where a request in flight on one of the keys (from `first`, every `stride`) is in the way
   /// of operations of that kind.
-  [[nodiscard]] bool must_wait(OpKind kind, size_t first, size_t step);
+  [[nodiscard]] bool must_wait(OpKind kind, size_t first, size_t stride);
   /// True where the connection has other commands under way. For those that take much more room,
   /// `bytes`, than their text does, so that a pipeline of them takes no more than one. Of a queue
   /// that is carried out as a whole several may take some megabytes together.

@@ -209,7 +209,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     return (wanted_changes() & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : uint16_t{0};
   }
   /// Tells the events of such an action, which was carried out.
-  void publish_action(const CommandSpec& spec, const Operation& step, const Outcome& outcome);
+  void publish_action(const CommandSpec& spec, const Operation& action, const Outcome& outcome);
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
   /// Gives the command its id.

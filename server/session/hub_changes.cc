@@ -134,10 +134,10 @@ bool SessionHub::is_met_by_reads(const Operation& write) const {
   return read + written > cluster_->serving_owners(write.key.partition).size();
 }
 
-void SessionHub::publish_action(const CommandSpec& spec, const Operation& step,
+void SessionHub::publish_action(const CommandSpec& spec, const Operation& action,
                                 const Outcome& outcome) {
   if (flags_for_events() != 0) {
-    notifications_.note_step(wanted_changes(), spec, step, outcome, now_ms_);
+    notifications_.note_action(wanted_changes(), spec, action, outcome, now_ms_);
   }
 }
 

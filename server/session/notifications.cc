@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 
-constexpr ClientToken kOfSteps = ~ClientToken{0};
+constexpr ClientToken kOfActions = ~ClientToken{0};
 
 std::vector<std::string> keys_written_by(const Operation& operation) {
   TransactionProgram program;
@@ -60,9 +60,9 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
   }
 }
 
-void Notifications::note_step(uint32_t wanted, const CommandSpec& spec, const Operation& step,
-                              const Outcome& outcome, uint64_t now_ms) {
-  add_events(wanted, kOfSteps, {spec, step, now_ms}, outcome);
+void Notifications::note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
+                                const Outcome& outcome, uint64_t now_ms) {
+  add_events(wanted, kOfActions, {spec, action, now_ms}, outcome);
 }
 
 void Notifications::add_events(uint32_t wanted, ClientToken token, const KeyEvents& of,

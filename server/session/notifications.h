@@ -26,8 +26,8 @@ class Notifications {
   /// Also for those that were asked for while nothing was wanted.
   void answered(uint32_t wanted, ClientToken token, const Outcome& outcome);
   /// The events of one action of a transaction that was carried out as a whole.
-  void note_step(uint32_t wanted, const CommandSpec& spec, const Operation& step,
-                 const Outcome& outcome, uint64_t now_ms);
+  void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
+                   const Outcome& outcome, uint64_t now_ms);
   bool any_under_way() const { return !under_way_.empty() || !put_off_.empty(); }
   /// Since it was last emptied.
   Changes& gathered() { return gathered_; }

@@ -86,7 +86,7 @@ Outcome OkService::carry_out(const Operation& operation) {
     return outcome;
   }
   if (operation.modification == Modification::kTransaction) {
-    return run_together(operation);
+    return run_as_one(operation);
   }
   Record& record = record_of(operation.key);
   if (operation.kind == OpKind::kModify) {
@@ -116,7 +116,7 @@ OkService::Record& OkService::record_of(const KeyRef& key) {
   return record;
 }
 
-Outcome OkService::run_together(const Operation& operation) {
+Outcome OkService::run_as_one(const Operation& operation) {
   TransactionProgram program;
   Outcome failed;
   failed.code = OutcomeCode::kStorageFailed;

@@ -103,7 +103,7 @@ class OkService final : public NodeService {
   Outcome carry_out(const Operation& operation);
   Record& record_of(const KeyRef& key);
   Outcome modify(Record& record, const Operation& operation);
-  Outcome run_together(const Operation& operation);
+  Outcome run_as_one(const Operation& operation);
   void apply(Record& record, Mutation& mutation);
   Dot next_dot(const State& state);
 

@@ -38,7 +38,7 @@ void ScriptSession::begin(Session& caller, uint32_t sequence, uint64_t now_ms) {
 
 ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
                                          std::span<const std::string_view> args,
-                                         RespVersion version, StepRunner* keys) {
+                                         RespVersion version, ActionPerformer* keys) {
   SessionHub& hub = session_.hub_;
   if (Tracker* tracker = session_.caller_->tracker(); tracker != nullptr) {
     hub.tracking().note_script_command(*tracker, spec, args);
@@ -55,7 +55,7 @@ ScriptSession::Status ScriptSession::run(const CommandSpec& spec,
 
 ScriptSession::Status ScriptSession::run_unseen(const CommandSpec& spec,
                                                 std::span<const std::string_view> args,
-                                                RespVersion version, StepRunner* keys) {
+                                                RespVersion version, ActionPerformer* keys) {
   const uint32_t sequence = begin_command(spec, version, keys);
   is_starting_ = true;
   {
@@ -80,7 +80,7 @@ void ScriptSession::with_call(const CommandSpec& spec, std::span<const std::stri
 }
 
 uint32_t ScriptSession::begin_command(const CommandSpec& spec, RespVersion version,
-                                      StepRunner* keys) {
+                                      ActionPerformer* keys) {
   session_.writer_.buffer().reset(size_t{16} << 10);
   session_.set_resp_version(version);
   session_.transaction_.run_at_once(keys);

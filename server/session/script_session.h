@@ -30,10 +30,10 @@ class ScriptSession {
   };
   /// `keys` carries out what it asks; null: the node does.
   Status run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
-             StepRunner* keys);
+             ActionPerformer* keys);
   /// The same, unseen by monitors, tracking and counts of calls.
   Status run_unseen(const CommandSpec& spec, std::span<const std::string_view> args,
-                    RespVersion version, StepRunner* keys);
+                    RespVersion version, ActionPerformer* keys);
   /// `handle` stands in for the command's handler. It may reply, but asks nothing of the node.
   void with_call(const CommandSpec& spec, std::span<const std::string_view> args,
                  RespVersion version, const std::function<void(Call&)>& handle);
@@ -56,7 +56,7 @@ class ScriptSession {
 
  private:
   TokenParts token(uint32_t part) const { return {{}, session_.slots_.head(), part}; }
-  uint32_t begin_command(const CommandSpec& spec, RespVersion version, StepRunner* keys);
+  uint32_t begin_command(const CommandSpec& spec, RespVersion version, ActionPerformer* keys);
   bool take_reply();
 
   Session session_;

@@ -164,7 +164,7 @@ class Session {
   }
   /// Lets the queued commands on keys tell what they come to, and does nothing else. False where
   /// one of them can't be carried out with others in one operation.
-  [[nodiscard]] bool record_transaction(std::vector<TransactionProgram::Action>* steps);
+  [[nodiscard]] bool record_transaction(std::vector<TransactionProgram::Action>* actions);
   enum class ReplyMode : uint8_t { kOn, kOff };
   void set_reply_mode(ReplyMode mode) { reply_mode_ = mode; }
   /// The next command runs without a word.

@@ -50,9 +50,9 @@ void tell_drafted_reply(Call& call) {
 
 }  // namespace
 
-bool Session::record_transaction(std::vector<TransactionProgram::Action>* steps) {
+bool Session::record_transaction(std::vector<TransactionProgram::Action>* actions) {
   const uint8_t database = database_;
-  transaction_.record_to(steps);
+  transaction_.record_to(actions);
   for (; !transaction_.at_end() && !transaction_.record_spoilt(); transaction_.advance()) {
     const CommandSpec& spec = transaction_.next_spec();
     if ((!is_on_keys(spec) && spec.id != CommandId::kSelect) ||

@@ -44,14 +44,14 @@ class Task {
 /// Keeps a loop that asks from nesting in itself when answers come at once.
 class Pump {
  public:
-  /// Calls `step` until it returns false: nothing more to ask for now.
-  template <typename Step>
-  void run(Step step) {
+  /// Calls `ask_next` until it returns false: nothing more to ask for now.
+  template <typename Ask>
+  void run(Ask ask_next) {
     if (running_) {
       return;
     }
     running_ = true;
-    while (step()) {
+    while (ask_next()) {
     }
     running_ = false;
   }

@@ -97,7 +97,7 @@ void Transaction::set_drafted(std::vector<Drafted> drafted) {
   }
 }
 
-void Transaction::run_at_once(StepRunner* runner) {
+void Transaction::run_at_once(ActionPerformer* runner) {
   runner_ = runner;
   spoilt_ = false;
   answers_.clear();

@@ -24,10 +24,10 @@ bool runs_script(const CommandSpec& spec);
 bool has_effect(const CommandSpec& spec);
 
 /// Carries out what a command asks of its keys, in place of the node.
-class StepRunner {
+class ActionPerformer {
  public:
-  virtual ~StepRunner() = default;
-  virtual Outcome run(const TransactionProgram::Action& step) = 0;
+  virtual ~ActionPerformer() = default;
+  virtual Outcome run(const TransactionProgram::Action& action) = 0;
 };
 
 /// A connection's MULTI: queues commands, then lends them out one by one.
@@ -73,10 +73,10 @@ class Transaction {
   // Where all keys are of one partition the queue's actions are first recorded and carried out
   // as one elsewhere; then the queue runs and takes their outcomes.
   bool recording() const { return record_ != nullptr; }
-  /// `steps` gets what the commands come to, with `operation.key` in place of `key`, until null is
-  /// given. The next command is then the first one again.
-  void record_to(std::vector<TransactionProgram::Action>* steps) {
-    record_ = steps;
+  /// `actions` gets what the commands come to, with `operation.key` in place of `key`, until null
+  /// is given. The next command is then the first one again.
+  void record_to(std::vector<TransactionProgram::Action>* actions) {
+    record_ = actions;
     next_ = 0;
     unpacked_bytes_ = 0;
   }
@@ -97,7 +97,7 @@ class Transaction {
   }
   /// Of a script's command: its actions are carried out by `runner` as they are recorded, and their
   /// answers are there at once. Null: it asks the node.
-  void run_at_once(StepRunner* runner);
+  void run_at_once(ActionPerformer* runner);
   bool runs_at_once() const { return runner_ != nullptr; }
   /// The next command has some that it has not taken.
   bool has_answer() const {
@@ -168,7 +168,7 @@ class Transaction {
   bool spoilt_ = false;
   std::vector<Outcome> answers_;
   size_t next_answer_ = 0;
-  StepRunner* runner_ = nullptr;
+  ActionPerformer* runner_ = nullptr;
   std::map<std::string, uint64_t> holds_;
 };
 

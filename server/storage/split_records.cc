@@ -236,14 +236,14 @@ plugins::TryGet SplitRecords::try_get(std::string_view key, plugins::PinnedValue
     value->reset();
     return plugins::TryGet::kWouldBlock;
   }
-  std::string whole;
-  const Status status = assemble(key, &whole);
+  std::string full_record;
+  const Status status = assemble(key, &full_record);
   if (!status.ok()) {
     value->reset();
     return status.not_found() ? plugins::TryGet::kNotFound : plugins::TryGet::kWouldBlock;
   }
   auto& kept = value->hold<std::string>();
-  kept = std::move(whole);
+  kept = std::move(full_record);
   value->set_view(kept);
   return plugins::TryGet::kFound;
 }
@@ -347,12 +347,12 @@ Status SplitRecords::scan(std::string_view begin, std::string_view end,
     if (!status.ok() || head_key.empty()) {
       return status;
     }
-    std::string whole;
-    status = assemble(head_key, &whole);
+    std::string full_record;
+    status = assemble(head_key, &full_record);
     if (!status.ok() && !status.not_found()) {
       return status;
     }
-    if (status.ok() && !visitor(head_key, whole)) {
+    if (status.ok() && !visitor(head_key, full_record)) {
       return Status();
     }
     from = head_key + '\0';

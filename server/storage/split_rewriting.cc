@@ -223,7 +223,7 @@ Status SplitRecords::Rewriting::change(const std::string& key, std::string_view 
   }
   std::optional<Split> split = find(key);
   if (!split) {
-    return change_whole(key, removed, state);
+    return change_unsplit(key, removed, state);
   }
   ++split->change;
   const bool is_read = records_.is_being_read(key);
@@ -237,7 +237,7 @@ Status SplitRecords::Rewriting::change(const std::string& key, std::string_view 
   return Status();
 }
 
-Status SplitRecords::Rewriting::get_whole(const std::string& key, std::string* record) const {
+Status SplitRecords::Rewriting::get_unsplit(const std::string& key, std::string* record) const {
   std::optional<WriteBatch::Operation> last;
   for (const WriteBatch::Operation operation : out_) {
     if (operation.key == key) {
@@ -251,11 +251,12 @@ Status SplitRecords::Rewriting::get_whole(const std::string& key, std::string* r
   return last->kind == WriteBatch::Kind::kPut ? Status() : Status(StatusCode::kNotFound);
 }
 
-Status SplitRecords::Rewriting::change_whole(const std::string& key,
-                                             const std::vector<Dot>& removed, const State& change) {
+Status SplitRecords::Rewriting::change_unsplit(const std::string& key,
+                                               const std::vector<Dot>& removed,
+                                               const State& change) {
   std::string record;
   State state;
-  const Status found = get_whole(key, &record);
+  const Status found = get_unsplit(key, &record);
   if (!found.ok() || !decode_record(key_with_hash(key), record, &state)) {
     return found.ok() || found.not_found()
                ? Status(StatusCode::kInvalidArgument, "a change of a record that is not there")
@@ -269,12 +270,12 @@ Status SplitRecords::Rewriting::change_whole(const std::string& key,
   head.context = change.context;
   head.floor = change.floor;
   CollectionChange{head, removed, added}.apply_to(&state);
-  std::string whole;
-  encode_record(key_with_hash(key), state, &whole);
-  if (is_many(key, whole)) {
+  std::string full_record;
+  encode_record(key_with_hash(key), state, &full_record);
+  if (is_many(key, full_record)) {
     return put_many(key, state);
   }
-  out_.put(key, whole);
+  out_.put(key, full_record);
   return Status();
 }
 

@@ -47,11 +47,11 @@ class SplitRecords::Rewriting {
   void put_difference(const std::string& key, Split split, const std::vector<Dot>& there,
                       const State& state);
   /// A record that is kept unsplit, as the batch has left it so far.
-  plugins::Status get_whole(const std::string& key, std::string* record) const;
+  plugins::Status get_unsplit(const std::string& key, std::string* record) const;
   plugins::Status change(const std::string& key, std::string_view bytes);
   /// It is kept unsplit: by the version before, or as its key is long.
-  plugins::Status change_whole(const std::string& key, const std::vector<Dot>& removed,
-                               const State& change);
+  plugins::Status change_unsplit(const std::string& key, const std::vector<Dot>& removed,
+                                 const State& change);
   /// The element of element_key_.
   void keep_for_readers(const std::string& key, uint64_t change);
 

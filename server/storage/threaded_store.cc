@@ -338,8 +338,9 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
       // The answer to the one before changed it.
       if (client.current(key, &state)) {
         client.loaded(token, LoadStatus::kLoaded, state);
-      } else if (KeyRef whole; decode_stored_key(result.stored_key, partitions_, &whole)) {
-        load(whole, token);
+      } else if (KeyRef decoded_key;
+                 decode_stored_key(result.stored_key, partitions_, &decoded_key)) {
+        load(decoded_key, token);
       }
       continue;
     }

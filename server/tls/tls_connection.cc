@@ -225,8 +225,8 @@ void TlsConnection::flush() {
   }
   while (sent > 0) {
     std::array<char, 4096> gone;
-    const int step = BIO_read(out, gone.data(), static_cast<int>(std::min(sent, gone.size())));
-    sent -= static_cast<size_t>(std::max(step, 1));
+    const int piece = BIO_read(out, gone.data(), static_cast<int>(std::min(sent, gone.size())));
+    sent -= static_cast<size_t>(std::max(piece, 1));
   }
 }
 

@@ -84,7 +84,7 @@ Progress progress_of(World& world) {
 bool step(World& world) {
   const Progress progress = progress_of(world);
   ++world.document.epoch;
-  if (!take_steps(progress, 2, &world.document)) {
+  if (!advance_moves(progress, 2, &world.document)) {
     --world.document.epoch;
     return false;
   }

@@ -104,9 +104,9 @@ TEST(VersionScenarios, TiesOfStampsAreBrokenByTheActor) {
   State late;
   set(late, Dot{10, kAlice}, "newer");
   EXPECT_GT(held.highest_dot(), (Dot{10, kAlice}));  // what the replica reports: stamp again
-  const CausalContext first_round = late.context;
+  const CausalContext first_try = late.context;
   const NewVersion again = version(Dot{11, kAlice}, "newer");
-  apply_restamp(late, first_round, again.dot, &again);
+  apply_restamp(late, first_try, again.dot, &again);
   EXPECT_THAT(values(merge(held, late)), ElementsAre("newer"));
 }
 
@@ -122,12 +122,12 @@ TEST(VersionScenarios, ASetIsStampedAboveSiblingsNotOnlyAboveTheFloor) {
 TEST(VersionScenarios, ARestampDoesNotCoverWhatCameInBetween) {
   State state;
   set(state, Dot{10, kAlice}, "register");
-  const CausalContext first_round = state.context;
+  const CausalContext first_try = state.context;
   State other;
   put(other, {}, Dot{15, kBob}, "in between");
   state = merge(state, other);
   const NewVersion again = version(Dot{20, kAlice}, "register");
-  apply_restamp(state, first_round, again.dot, &again);
+  apply_restamp(state, first_try, again.dot, &again);
   EXPECT_THAT(values(state), ElementsAre("in between", "register"));
 }
 

@@ -143,7 +143,7 @@ class QueueClient final : public ContestClient {
       return ask(contest, together(contest, program), nothing);
     }
     draft(contest, {0, to}, [this, contest, program](Draft& keys) {
-      for (const Draft::Step& step : program.actions) {
+      for (const Draft::Action& step : program.actions) {
         keys.run(step);
       }
       keys.end_command();

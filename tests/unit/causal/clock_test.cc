@@ -30,14 +30,14 @@ TEST(HybridClock, StampsAboveWhatAWriteExtends) {
   HybridClock clock;
   const Stamp ahead = stamp_at_ms(kNowMs + 500) + 7;
   const Stamp next = clock.next(kNowMs, ahead);
-  EXPECT_EQ(next, stamp_at_ms(kNowMs + 500) + kStampStep);
-  EXPECT_EQ(clock.next(kNowMs, 0), next + kStampStep) << "a near stamp moves the clock";
+  EXPECT_EQ(next, stamp_at_ms(kNowMs + 500) + kStampSpacing);
+  EXPECT_EQ(clock.next(kNowMs, 0), next + kStampSpacing) << "a near stamp moves the clock";
 }
 
 TEST(HybridClock, AFarStampIsStampedOverButMovesNothing) {
   HybridClock clock;
   const Stamp far = stamp_at_ms(kNowMs + HybridClock::kJumpMsMax + 1);
-  EXPECT_EQ(clock.next(kNowMs, far), far + kStampStep);
+  EXPECT_EQ(clock.next(kNowMs, far), far + kStampSpacing);
   EXPECT_EQ(clock.highest(), 0U);
   EXPECT_EQ(clock.next(kNowMs, 0), stamp_at_ms(kNowMs));
 }
@@ -51,7 +51,7 @@ TEST(HybridClock, ObservesUpToTheJumpBound) {
   EXPECT_EQ(clock.highest(), near);
   clock.observe(kNowMs, stamp_at_ms(kNowMs));
   EXPECT_EQ(clock.highest(), near) << "a lower stamp takes nothing back";
-  EXPECT_EQ(clock.next(kNowMs, 0), near + kStampStep);
+  EXPECT_EQ(clock.next(kNowMs, 0), near + kStampSpacing);
 }
 
 TEST(HybridClock, HasNoStampAboveTheLast) {

@@ -84,11 +84,11 @@ class Histories {
     const Dot first = new_dot(state, at, 0);
     const NewVersion version = new_version(first);
     apply_register(state, first, &version);
-    const CausalContext first_round = state.context;
+    const CausalContext first_try = state.context;
     state = merge(state, copies_[below(copies_.size())]);
     const Dot second = new_dot(state, at, 0);
     const NewVersion again = new_version(second);
-    apply_restamp(state, first_round, second, &again);
+    apply_restamp(state, first_try, second, &again);
   }
 
   Dot new_dot(const State& state, size_t at, Stamp above) const {

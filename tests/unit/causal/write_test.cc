@@ -85,10 +85,10 @@ TEST(ApplyRestamp, CoversWhatTheFirstRoundCoveredAndNoMore) {
   State state;
   put(state, {10, 2});
   set(state, {20, 1});
-  const CausalContext first_round = state.context;
+  const CausalContext first_try = state.context;
   put(state, {25, 3});  // came between the rounds
   const NewVersion again = version_of({50, 1});
-  apply_restamp(state, first_round, {50, 1}, &again);
+  apply_restamp(state, first_try, {50, 1}, &again);
   ASSERT_EQ(state.siblings.size(), 2U);
   EXPECT_EQ(state.siblings[0].dot, (Dot{25, 3}));
   EXPECT_EQ(state.siblings[1].dot, (Dot{50, 1}));
@@ -99,11 +99,11 @@ TEST(ApplyRestamp, CoversWhatTheFirstRoundCoveredAndNoMore) {
 TEST(ApplyRestamp, DropsRegistersUnderItsNewFloor) {
   State state;
   set(state, {20, 1});
-  const CausalContext first_round = state.context;
+  const CausalContext first_try = state.context;
   State other;
   set(other, {40, 2});
   state = merge(state, other);
-  apply_restamp(state, first_round, {50, 1}, nullptr);
+  apply_restamp(state, first_try, {50, 1}, nullptr);
   EXPECT_TRUE(state.siblings.empty()) << "the delete is above both";
 }
 

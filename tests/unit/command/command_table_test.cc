@@ -46,7 +46,7 @@ TEST(CommandTable, EveryCommandIsDescribed) {
     EXPECT_FALSE(spec->since.empty()) << spec->name;
     EXPECT_FALSE(spec->complexity.empty()) << spec->name;
     EXPECT_EQ(spec->deprecated_since.empty(), spec->replaced_by.empty()) << spec->name;
-    EXPECT_EQ(spec->keys.first == 0, spec->keys.step == 0) << spec->name;
+    EXPECT_EQ(spec->keys.first == 0, spec->keys.stride == 0) << spec->name;
   }
 }
 

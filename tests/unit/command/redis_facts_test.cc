@@ -369,7 +369,7 @@ TEST(RedisFacts, TheTableAgreesWithThem) {
                            (spec->keys.count_at == 0 || spec->keys.first < spec->keys.count_at);
     EXPECT_EQ(has_range ? spec->keys.first : 0, fact.first_key);
     EXPECT_EQ(has_range ? spec->keys.last : 0, fact.last_key);
-    EXPECT_EQ(has_range ? spec->keys.step : 0, fact.key_step);
+    EXPECT_EQ(has_range ? spec->keys.stride : 0, fact.key_step);
     EXPECT_EQ(words(acl_categories(*spec), "@"), fact.categories);
     EXPECT_EQ(words(spec->keys.flags, ""), fact.key_flags);
   }

@@ -79,7 +79,7 @@ class Instance {
   void propose(std::size_t at) {
     Node& node = nodes_[at];
     // Above all that it promised: so never a round used before, whatever a crash forgot.
-    const Ballot ballot{node.acceptor.promised.round + 1 + prng_() % 2, node.voter.node};
+    const Ballot ballot{node.acceptor.promised.number + 1 + prng_() % 2, node.voter.node};
     if (!node.acceptor.prepare(number_after(before_), ballot)) {
       return;
     }

@@ -37,7 +37,7 @@ class RandomChanges {
     } else if (below(6) == 0) {
       changes = apply_staged(&next).empty();
     } else {
-      changes = take_steps(random_progress(), 2, &next);
+      changes = advance_moves(random_progress(), 2, &next);
     }
     if (changes) {
       install(next);
@@ -50,13 +50,13 @@ class RandomChanges {
       start_moves(&next);
       if (!next.moves.empty() || next.ring != document_.ring) {
         install(next);
-      } else if (take_steps(all_done(document_), 2, &next)) {
+      } else if (advance_moves(all_done(document_), 2, &next)) {
         install(next);
       } else {
         break;
       }
       next = next_document(document_);
-      if (document_.moves.empty() || !take_steps(all_done(document_), 2, &next)) {
+      if (document_.moves.empty() || !advance_moves(all_done(document_), 2, &next)) {
         continue;
       }
       install(next);

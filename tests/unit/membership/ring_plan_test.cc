@@ -24,15 +24,15 @@ TEST(RingPlan, JoinTakesThreeEpochsAndEndsBalanced) {
     EXPECT_EQ(joined.epoch_of(move.partition), 2u);
   }
   ClusterDocument read_new = next_document(joined);
-  ASSERT_TRUE(take_steps(all_done(joined), 2, &read_new));
+  ASSERT_TRUE(advance_moves(all_done(joined), 2, &read_new));
   EXPECT_EQ(read_new.moves.size(), 12u);
   EXPECT_EQ(read_new.moves[0].phase, MovePhase::kReadNew);
   EXPECT_EQ(read_new.epoch_of(read_new.moves[0].partition), 3u);
   ClusterDocument done = next_document(read_new);
-  ASSERT_TRUE(take_steps(all_done(read_new), 2, &done));
+  ASSERT_TRUE(advance_moves(all_done(read_new), 2, &done));
   EXPECT_TRUE(done.moves.empty());
   EXPECT_EQ(places_of(done, 4), 12u);
-  EXPECT_FALSE(take_steps(all_done(done), 2, &done));
+  EXPECT_FALSE(advance_moves(all_done(done), 2, &done));
 }
 
 TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
@@ -41,7 +41,7 @@ TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
   Progress progress = all_done(joined);
   progress[4].not_whole = {partition};
   ClusterDocument next = next_document(joined);
-  ASSERT_TRUE(take_steps(progress, 2, &next));
+  ASSERT_TRUE(advance_moves(progress, 2, &next));
   EXPECT_EQ(next.find_move(partition)->phase, MovePhase::kReadOld);
   EXPECT_EQ(next.epoch_of(partition), joined.epoch);
   EXPECT_EQ(next.moves.back().phase, MovePhase::kReadNew);
@@ -49,45 +49,45 @@ TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
   progress = all_done(joined);
   progress[4].epoch = 1;  // whole, but not under this step
   next = next_document(joined);
-  EXPECT_FALSE(take_steps(progress, 2, &next));
+  EXPECT_FALSE(advance_moves(progress, 2, &next));
 
   progress = all_done(joined);
   progress.erase(1);
   progress.erase(2);
   next = next_document(joined);
-  EXPECT_FALSE(take_steps(progress, 2, &next)) << "the old owners' majority is missing";
+  EXPECT_FALSE(advance_moves(progress, 2, &next)) << "the old owners' majority is missing";
 }
 
 // One that still goes by the old owners would answer a read with R=1 alone.
 TEST(RingPlan, OldOwnersThatMayStillBeReadHoldTheLastStepUp) {
   ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
-  ASSERT_TRUE(take_steps(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
+  ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
   const NodeId behind = read_new.ring.owners(partition)[0];
   Progress progress = all_done(read_new);
   progress[behind].epoch = 1;
   ClusterDocument next = next_document(read_new);
-  (void)take_steps(progress, 1, &next);
+  (void)advance_moves(progress, 1, &next);
   EXPECT_NE(next.find_move(partition), nullptr);
   next = next_document(read_new);
-  ASSERT_TRUE(take_steps(progress, 2, &next));
+  ASSERT_TRUE(advance_moves(progress, 2, &next));
   EXPECT_EQ(next.find_move(partition), nullptr);
 }
 
 TEST(RingPlan, AnOldOwnersOwnRCounts) {
   ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
-  ASSERT_TRUE(take_steps(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
+  ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
   const NodeId behind = read_new.ring.owners(partition)[0];
   Progress progress = all_done(read_new);
   progress[behind].epoch = 1;
   progress[behind].read_quorum = 1;
   ClusterDocument next = next_document(read_new);
-  (void)take_steps(progress, 2, &next);
+  (void)advance_moves(progress, 2, &next);
   EXPECT_NE(next.find_move(partition), nullptr) << "it would answer alone";
   progress[behind].read_quorum = 2;
   next = next_document(read_new);
-  ASSERT_TRUE(take_steps(progress, 1, &next));
+  ASSERT_TRUE(advance_moves(progress, 1, &next));
   EXPECT_EQ(next.find_move(partition), nullptr) << "whatever the driver's own R is";
 }
 
@@ -95,7 +95,7 @@ TEST(RingPlan, AnOldOwnersOwnRCounts) {
 TEST(RingPlan, RemovedMemberDoesNotRollBackWhereNewOwnersAreRead) {
   const ClusterDocument joined = after(after(founded(3, 16, 3), join_of(4)), join_of(5));
   ClusterDocument read_new = next_document(joined);
-  ASSERT_TRUE(take_steps(all_done(joined), 2, &read_new));
+  ASSERT_TRUE(advance_moves(all_done(joined), 2, &read_new));
   const auto move = std::ranges::find_if(read_new.moves, [](const Move& one) {
     return one.phase == MovePhase::kReadNew && std::ranges::count(one.new_owners, 4) != 0;
   });
@@ -117,7 +117,7 @@ TEST(RingPlan, LeavingMemberGoesOnceItHoldsNothing) {
     progress = all_done(document);
     progress[2].is_departing = true;
     ClusterDocument next = next_document(document);
-    if (take_steps(progress, 2, &next)) {
+    if (advance_moves(progress, 2, &next)) {
       document = next;
     }
   }

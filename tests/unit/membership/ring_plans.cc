@@ -63,7 +63,7 @@ Progress all_done(const ClusterDocument& document) {
 ClusterDocument settled(ClusterDocument document) {
   for (int epoch = 0; epoch < 100; ++epoch) {
     ClusterDocument next = next_document(document);
-    if (!take_steps(all_done(document), 2, &next)) {
+    if (!advance_moves(all_done(document), 2, &next)) {
       return document;
     }
     EXPECT_TRUE(may_follow(document, next));

@@ -134,7 +134,7 @@ TEST_F(LargeCollection, AChangeOfWhatIsMissingWaitsForTheState) {
   EXPECT_TRUE(node_.ports.take<ReplicateAck>().empty());
   const std::vector<Sent> asked = node_.ports.take<Fetch>();
   ASSERT_EQ(asked.size(), 1U);
-  EXPECT_TRUE(asked.front().as<Fetch>()->whole_state);
+  EXPECT_TRUE(asked.front().as<Fetch>()->full_state);
 
   node_.answer(asked.front(), whole);
   EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kStored);

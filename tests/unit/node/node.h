@@ -161,7 +161,7 @@ class Node {
     reply.id = asked.id;
     reply.status = status;
     std::string record;
-    if (asked.whole_state) {
+    if (asked.full_state) {
       reply.has_record = true;
       record = state.never_written() ? std::string() : ports.records.add(state);
       reply.record = record;

@@ -26,7 +26,7 @@ TEST(Read, AsksForDigestsAndAnswersWhenTheyAgree) {
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
   ASSERT_EQ(fetches.size(), 1U) << "R=2: this copy and one more";
-  EXPECT_FALSE(fetches[0].as<Fetch>()->whole_state);
+  EXPECT_FALSE(fetches[0].as<Fetch>()->full_state);
   node.answer(fetches[0], some_state(node));
   ASSERT_TRUE(node.replied(token));
   EXPECT_EQ(node.outcome(token).state, some_state(node));
@@ -333,7 +333,7 @@ TEST(Explain, ReportsEveryOwner) {
   const ClientToken token = node.submit(Node::operation(OpKind::kExplain));
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
   ASSERT_EQ(fetches.size(), 1U);
-  EXPECT_TRUE(fetches[0].as<Fetch>()->whole_state);
+  EXPECT_TRUE(fetches[0].as<Fetch>()->full_state);
   node.answer(fetches[0], State{}, FetchStatus::kFilling);
   ASSERT_TRUE(node.replied(token));
   const std::vector<ReplicaReport>& replicas = node.outcome(token).replicas;

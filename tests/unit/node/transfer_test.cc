@@ -322,7 +322,7 @@ class Departing : public ::testing::Test {
     std::vector<Sent> asked = node.ports.take<Fetch>();
     for (const Sent& one : asked) {
       EXPECT_EQ(one.as<Fetch>()->epoch, node.epoch());
-      EXPECT_FALSE(one.as<Fetch>()->whole_state);
+      EXPECT_FALSE(one.as<Fetch>()->full_state);
     }
     return asked;
   }

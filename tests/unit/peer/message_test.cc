@@ -254,7 +254,7 @@ TEST_F(MessageTest, FetchAndItsRepliesComeBack) {
   EXPECT_EQ(fetch.id, 3U);
   EXPECT_EQ(fetch.epoch, 7U);
   expect_same_key(fetch.key, key_);
-  EXPECT_TRUE(fetch.whole_state);
+  EXPECT_TRUE(fetch.full_state);
   EXPECT_TRUE(fetch.from_hints);
   EXPECT_EQ(fetch.ended_ms, 1234U);
   const auto with_record = passed<FetchReply>(3);

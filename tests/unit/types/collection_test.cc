@@ -31,7 +31,7 @@ class Twins {
     if (!excerpt.add(operation)) {
       return false;
     }
-    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampStep * 64, kActor};
+    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
     State part = excerpt.state();
     std::vector<Dot> read;
     for (const Sibling& sibling : part.siblings) {
@@ -56,7 +56,7 @@ class Twins {
 
   /// The same for requests that share a part, as a transaction.
   [[nodiscard]] bool write(const TransactionProgram& program) {
-    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampStep * 64, kActor};
+    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
     Excerpt excerpt(collection_);
     const bool has_part = excerpt.add(program, 0);
     State part = has_part ? excerpt.state() : state_;
@@ -90,7 +90,7 @@ class Twins {
   }
 
   void compare() const {
-    EXPECT_EQ(collection_.whole(), state_);
+    EXPECT_EQ(collection_.full_state(), state_);
     EXPECT_EQ(collection_.digest(), digest(state_));
     EXPECT_EQ(collection_.count(), count_elements(state_, collection_.type(), kNowMs));
     EXPECT_EQ(collection_.highest_dot(), state_.highest_dot());
@@ -390,7 +390,7 @@ TEST_P(OfType, RequestsThatShareAPartDoWhatTheyDoOnAll) {
         program.actions.push_back({0, operation});
       }
       done += twins.write(program) ? 1 : 0;
-      EXPECT_TRUE(twins.collection().whole() == twins.state()) << seed << " " << i;
+      EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
     }
     EXPECT_GT(done, 90U);
   }
