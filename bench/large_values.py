@@ -95,6 +95,7 @@ def small_clients(ports, ends, found):
 
 def large_client(port, key, value_bytes, starts, found):
     """Stores a value and reads it back, each once all others are as far."""
+    os.nice(19)  # its own copying is not what the nodes do to others
     value = os.urandom(value_bytes)
     connection = Connection(port)
     starts.wait()

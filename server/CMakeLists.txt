@@ -11,7 +11,7 @@ target_link_libraries(kindred-server PRIVATE
   kindred_resolvers kindred_rocksdb kindred_server_node)
 if(NOT KINDRED_SANITIZE)  # sanitizers have an allocator of their own
   target_sources(kindred-server PRIVATE large_allocations.cc)
-  target_link_options(kindred-server PRIVATE -Wl,--wrap=malloc,--wrap=free)
+  target_link_options(kindred-server PRIVATE -Wl,--wrap=free)
 endif()
 target_compile_definitions(kindred-server PRIVATE KINDRED_VERSION="${PROJECT_VERSION}")
 # One of its two files replaces the allocator's functions, which the other must not see inlined.

@@ -172,6 +172,13 @@ class Engine {
   virtual Status close() { return Status(); }
 };
 
+// See OpenOptions::on_progress.
+struct Progress {
+  std::string_view key;
+  std::size_t value_bytes = 0;
+  std::size_t written_bytes = 0;  // of this piece; 0: it was read
+};
+
 struct OpenOptions {
   // The engine's own directory: nothing else lives there. Unused unless persistent.
   std::string dir = {};
@@ -182,9 +189,9 @@ struct OpenOptions {
   // The files are known to be damaged: open what can be opened, for reading; what is lost is lost.
   // Without it an engine that notices damage at opening reports kCorruption. Not for plugins.
   bool salvages = false;
-  // Called again and again, on the caller's thread, while a value of many megabytes is read or
-  // written. May be empty. Not for plugins.
-  std::function<void(std::string_view key)> on_progress = {};
+  // Called on the caller's thread, between the pieces in which a value of many megabytes is read or
+  // written; it may take its time. May be empty. Not for plugins.
+  std::function<void(const Progress&)> on_progress = {};
 };
 
 // `engine` is set exactly when `status` is ok.

@@ -31,7 +31,7 @@ constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
 // What takes less is over before anybody wonders.
 constexpr std::size_t kUntoldBytes = std::size_t{4} << 20;
 
-using Wrote = std::function<void(std::size_t done_bytes)>;
+using Wrote = std::function<void(std::size_t piece_bytes)>;
 
 // A reference is this mark, the file's number (8) and the value's length (8).
 constexpr std::string_view kReferenceMark("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
@@ -102,7 +102,7 @@ int write_steadily(const File& file, std::string_view bytes, off_t at, const Wro
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
     at += static_cast<off_t>(piece.size());
     bytes.remove_prefix(piece.size());
-    wrote(static_cast<std::size_t>(at));
+    wrote(piece.size());
   }
   return 0;
 }
@@ -237,8 +237,9 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
 
   const std::string path = path_of(file);
   const std::string unfinished = dir_ + kUnfinished;
-  int error = write_file(unfinished, head, value,
-                         [&](std::size_t done_bytes) { tell_progress(key, done_bytes); });
+  int error = write_file(unfinished, head, value, [&](std::size_t piece_bytes) {
+    tell({key, value.size(), piece_bytes});
+  });
   if (error == 0) {
     error = ::rename(unfinished.c_str(), path.c_str()) == 0 ? sync_directory(dir_) : errno;
   }
@@ -269,14 +270,14 @@ Status ValueFiles::read(const Reference& reference, std::string_view key,
     const std::size_t done = value->size();
     value->resize(std::min<std::uint64_t>(reference.bytes, done + kPieceBytes));
     status = read_all(file, path, value, static_cast<off_t>(size - reference.bytes), done);
-    tell_progress(key, done);
+    tell({key, reference.bytes, 0});
   }
   return status;
 }
 
-void ValueFiles::tell_progress(std::string_view key, std::size_t done_bytes) const {
-  if (on_progress_ && done_bytes >= kUntoldBytes) {
-    on_progress_(key);
+void ValueFiles::tell(const Progress& progress) const {
+  if (on_progress_ && progress.value_bytes >= kUntoldBytes) {
+    on_progress_(progress);
   }
 }
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "plugins/api/status.h"
+#include "plugins/api/engine.h"
 
 namespace kindred::plugins::large {
 
@@ -33,7 +33,7 @@ struct Reference {
 class ValueFiles {
  public:
   // `on_progress`: see OpenOptions.
-  using OnProgress = std::function<void(std::string_view key)>;
+  using OnProgress = std::function<void(const Progress&)>;
   explicit ValueFiles(std::string dir, OnProgress on_progress = {})
       : dir_(std::move(dir)), on_progress_(std::move(on_progress)) {}
 
@@ -57,7 +57,7 @@ class ValueFiles {
 
  private:
   std::string path_of(std::uint64_t file) const;
-  void tell_progress(std::string_view key, std::size_t done_bytes) const;
+  void tell(const Progress& progress) const;
 
   const std::string dir_;
   const OnProgress on_progress_;

@@ -21,6 +21,8 @@ enum class FrameKind : uint8_t {
   kChallenge,    // these three start a link where there is a cluster secret, see LinkHandshake
   kAnswer,
   kWelcome,
+  kPartsKept,     // "of the frame that you have begun I have so much already", see PartsMark
+  kPartsSkipped,  // in place of these parts. Both only to peers that say they take them
 };
 
 inline constexpr uint8_t kFrameVersion = 1;

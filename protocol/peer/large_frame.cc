@@ -97,6 +97,22 @@ std::string before_load(const Message& message, size_t load_bytes) {
 
 }  // namespace
 
+void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
+                       std::string* out) {
+  std::string payload;
+  ByteWriter writer(&payload);
+  writer.u64(mark.checksum);
+  writer.u64(mark.bytes);
+  encode_frame(kind, origin, payload, out);
+}
+
+bool decode_parts_mark(std::string_view payload, PartsMark* mark) {
+  ByteReader reader(payload);
+  mark->checksum = reader.u64();
+  mark->bytes = reader.u64();
+  return reader.complete();
+}
+
 Value load_of(const Message& message) {
   if (const auto* write = std::get_if<Replicate>(&message)) {
     return Value::borrowed(write->record);

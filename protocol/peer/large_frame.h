@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "protocol/peer/frame.h"
@@ -34,6 +35,16 @@ struct LargeFrame {
                              : end.substr(at - end_at);
   }
 };
+
+/// A place in a large frame: the payload of kPartsKept and kPartsSkipped.
+struct PartsMark {
+  uint64_t checksum = 0;  // the frame's
+  uint64_t bytes = 0;     // from its header's first on
+};
+/// Replaces `out` by such a frame.
+void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
+                       std::string* out);
+[[nodiscard]] bool decode_parts_mark(std::string_view payload, PartsMark* mark);
 
 /// The record or value that a message carries last, as the message has it, owned or borrowed. Empty
 /// for kinds of messages that can't be sent without a copy of it.

@@ -3,7 +3,7 @@
 #include <cstring>
 #include <utility>
 
-#include "protocol/peer/large_frame.h"
+#include "protocol/peer/message_bytes.h"
 
 namespace kindred {
 
@@ -25,7 +25,7 @@ FrameStatus PartReader::add(std::string_view part) {
   if (!has_begun() && begin(part) == FrameStatus::kError) {
     return FrameStatus::kError;
   }
-  char* const frame = frame_->data() + kHeadRoomBytes;
+  char* const frame = bytes_of(*frame_);
   const size_t frame_bytes = frame_->size() - kHeadRoomBytes;
   if (part.size() > frame_bytes - received_bytes_) {
     return fail(FrameError::kTooLong);
@@ -33,6 +33,7 @@ FrameStatus PartReader::add(std::string_view part) {
   std::memcpy(frame + received_bytes_, part.data(), part.size());
   hash_.add(received_bytes_ == 0 ? part.substr(kFrameSummedFrom) : part);
   received_bytes_ += part.size();
+  ++parts_;
   if (received_bytes_ < frame_bytes) {
     return FrameStatus::kNeedMore;
   }
@@ -54,12 +55,11 @@ FrameStatus PartReader::begin(std::string_view part) {
   if (is_foreign(header, cluster_id_)) {
     return fail(FrameError::kForeignCluster);
   }
-  // Grown, not made so large: that would bring huge pages, and the first touch of one takes
-  // milliseconds.
-  frame_ = ByteBlock::make(0);
-  ByteBlock::grow(&frame_,
-                  static_cast<uint32_t>(kHeadRoomBytes + kFrameHeaderBytes + header.payload_bytes));
+  frame_ = ByteBlock::make(
+      static_cast<uint32_t>(kHeadRoomBytes + kFrameHeaderBytes + header.payload_bytes));
   id_ = first_message_id(part);
+  parts_ = 0;
+  first_part_bytes_ = part.size();
   hash_.reset();
   return FrameStatus::kNeedMore;
 }
@@ -67,7 +67,54 @@ FrameStatus PartReader::begin(std::string_view part) {
 boost::intrusive_ptr<ByteBlock> PartReader::take() {
   received_bytes_ = 0;
   id_ = 0;
+  kept_ = KeptParts();
   return std::move(frame_);
+}
+
+// A record begins with its checksum and its dots, so its first part tells it from all others. That
+// of a client's value does not.
+KeptParts PartReader::interrupt() {
+  if (frame_ == nullptr || kept_.bytes > received_bytes_) {
+    return std::exchange(kept_, {});
+  }
+  const auto kind = static_cast<MessageKind>(
+      received_bytes_ > kFrameHeaderBytes ? bytes_of(*frame_)[kFrameHeaderBytes] : 0);
+  const bool has_record = kind == MessageKind::kReplicate || kind == MessageKind::kFetchReply ||
+                          kind == MessageKind::kFetchRangeReply;
+  if (id_ == 0 || !has_record || first_part_bytes_ >= kPartBytes) {
+    return {};
+  }
+  KeptParts kept{{}, received_bytes_, first_part_bytes_};
+  kept.frame = take();
+  return kept;
+}
+
+std::optional<PartsMark> PartReader::recognise(KeptParts* kept) {
+  const size_t first = first_part_bytes_;
+  if (parts_ != 2 || frame_ == nullptr || kept->frame == nullptr ||
+      kept->frame->size() != frame_->size() || kept->first_part_bytes != first ||
+      kept->bytes <= received_bytes_ ||
+      std::memcmp(bytes_of(*kept->frame) + first, bytes_of(*frame_) + first,
+                  received_bytes_ - first) != 0) {
+    return std::nullopt;
+  }
+  kept_ = std::exchange(*kept, {});
+  return PartsMark{frame_checksum({bytes_of(*frame_), kFrameHeaderBytes}), kept_.bytes};
+}
+
+// What was kept is summed up with the rest: were it of another record, the frame would be refused.
+bool PartReader::skip_to(const PartsMark& mark) {
+  if (kept_.frame == nullptr || frame_ == nullptr || mark.bytes != kept_.bytes ||
+      mark.bytes <= received_bytes_ ||
+      mark.checksum != frame_checksum({bytes_of(*frame_), kFrameHeaderBytes})) {
+    return false;
+  }
+  char* const kept = bytes_of(*kept_.frame);
+  std::memcpy(kept, bytes_of(*frame_), received_bytes_);
+  hash_.add({kept + received_bytes_, kept_.bytes - received_bytes_});
+  received_bytes_ = kept_.bytes;
+  frame_ = std::exchange(kept_, {}).frame;
+  return true;
 }
 
 FrameStatus PartReader::fail(FrameError error) {

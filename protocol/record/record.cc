@@ -1,5 +1,7 @@
 #include "protocol/record/record.h"
 
+#include <thread>
+
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/state_bytes.h"
@@ -18,6 +20,15 @@ std::string_view seal_record(const KeyRef& key, char* to, const char* end) {
   const std::string_view record(to, static_cast<size_t>(end - to));
   store_le(to, checksum(key.hash, {to + kRecordChecksumBytes, end}));
   return record;
+}
+
+/// For threads beside a worker: it gets their core between the pieces.
+char* store_giving_way(char* to, std::string_view bytes) {
+  for (; bytes.size() > kLargeValueBytes; bytes.remove_prefix(kLargeValueBytes)) {
+    to = store_bytes(to, bytes.substr(0, kLargeValueBytes));
+    std::this_thread::yield();
+  }
+  return store_bytes(to, bytes);
 }
 
 std::string_view write_record(const KeyRef& key, const State& state, char* to) {
@@ -76,6 +87,11 @@ bool has_right_checksum(const KeyRef& key, std::string_view record) {
              checksum(key.hash, record.substr(kRecordChecksumBytes));
 }
 
+Value copy_of_record(std::string_view record) {
+  const auto block = ByteBlock::make(static_cast<uint32_t>(record.size()));
+  return Value::shared(block, {block->data(), store_giving_way(block->data(), record)});
+}
+
 Value record_without_round(const KeyRef& key, std::string_view record) {
   const std::string_view rest = state_without_round(record.substr(kRecordChecksumBytes));
   if (kRecordChecksumBytes + rest.size() == record.size()) {
@@ -83,7 +99,8 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   }
   const auto block = ByteBlock::make(static_cast<uint32_t>(kRecordChecksumBytes + rest.size()));
   char* const to = block->data();
-  return Value::shared(block, seal_record(key, to, store_bytes(to + kRecordChecksumBytes, rest)));
+  return Value::shared(block,
+                       seal_record(key, to, store_giving_way(to + kRecordChecksumBytes, rest)));
 }
 
 [[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {

@@ -32,6 +32,8 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 
 /// A hint's record as the key's owners would hold it. Empty where it is that already.
 [[nodiscard]] Value record_without_round(const KeyRef& key, std::string_view record);
+/// Of a large one. Both are for storage threads, and give way to others as they copy.
+[[nodiscard]] Value copy_of_record(std::string_view record);
 
 /// Reads a record. False where it is damaged, another key's or not canonical; `state` is then
 /// unspecified. Values borrow `record`. Only key.hash is read of the key. Any thread.

@@ -99,6 +99,7 @@ class ModifyBatches {
   void look_at_own(Batch& batch, Stamp above, Now now);
   void own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now);
   void ask_enough(Batch& batch, Now now);
+  void ask_nearest(Batch& batch, std::span<const NodeId> owners);
   bool ask_next(Batch& batch, std::span<const NodeId> owners);
   void ask(Batch& batch, NodeId node);
   bool take_in(Batch& batch, const LookReply& reply);
@@ -204,6 +205,7 @@ class ModifyBatches {
   std::deque<uint64_t> ready_;                      // requests whose turn may have come
   std::unordered_map<uint64_t, Storing> storing_;   // by the batch's id when it was written
   uint64_t told_queued_us_ = 0;
+  NodeId last_asked_ = 0;
   bool is_starting_ = false;
   size_t written_bytes_ = 0;  // since the last tick; see kWrittenInTurnMax
 };

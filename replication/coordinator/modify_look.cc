@@ -170,24 +170,21 @@ void ModifyBatches::ask(Batch& batch, NodeId node) {
   core_.ports.send(node, message);
 }
 
+/// Any owner will do for a look. One that this node exchanges messages with anyway takes it in the
+/// same frame and turn: the node that passed the request on, or the one that was asked last.
+void ModifyBatches::ask_nearest(Batch& batch, std::span<const NodeId> owners) {
+  const CoordinatedOp* first = parts_.requests.find(batch.requests.front());
+  const NodeId node =
+      first != nullptr && first->origin.passed_on() ? first->origin.passer : last_asked_;
+  if (contains(owners, node) && core_.is_up(node) && !core_.silent.contains(node)) {
+    batch.asked.push_back({node, Batch::Asked::Status::kWaiting});
+    ask(batch, node);
+  }
+}
+
 /// Asks one more of `owners`, those that are silent last. False where all that are up have been.
 bool ModifyBatches::ask_next(Batch& batch, std::span<const NodeId> owners) {
   NodeId next = 0;
-  static const int kX = getenv("KX") ? atoi(getenv("KX")) : 0;
-  if (kX != 0 && batch.asked.empty() && core_.silent.empty()) {
-    const CoordinatedOp* first = parts_.requests.find(batch.requests.front());
-    NodeId passer = first != nullptr ? first->origin.passer : 0;
-    if (passer == 0 && kX == 2) {
-      for (NodeId n : owners)
-        if (n != core_.self)
-          passer = std::max(passer, n);
-    }
-    if (passer != 0 && contains(owners, passer) && core_.is_up(passer)) {
-      batch.asked.push_back({passer, Batch::Asked::Status::kWaiting});
-      ask(batch, passer);
-      return true;
-    }
-  }
   for (const NodeId node : owners) {
     const bool was_asked =
         std::any_of(batch.asked.begin(), batch.asked.end(),
@@ -205,6 +202,7 @@ bool ModifyBatches::ask_next(Batch& batch, std::span<const NodeId> owners) {
     return false;
   }
   batch.asked.push_back({next, Batch::Asked::Status::kWaiting});
+  last_asked_ = next;
   ask(batch, next);
   return true;
 }
@@ -222,6 +220,9 @@ void ModifyBatches::ask_enough(Batch& batch, Now now) {
   };
   const auto owners = core_.owners(partition);
   const size_t needed = std::max(batch.quorum.modify_read, batch.quorum.read.primary);
+  if (core_.config.looks_go_nearest && batch.asked.empty() && batch.seen.size() < needed) {
+    ask_nearest(batch, owners);
+  }
   while (may_count(batch.seen, [&](NodeId node) { return contains(owners, node); }) < needed &&
          ask_next(batch, owners)) {
   }

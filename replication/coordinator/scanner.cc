@@ -296,7 +296,12 @@ void Scanner::on_peer_down(NodeId peer, Now now) {
 void Scanner::tick(Now now) {
   deadlines_.expire(now.mono_us, [this, now](uint64_t id) {
     Scan* scan = table_.find(id);
-    if (scan != nullptr && now.mono_us >= scan->deadline_us) {
+    const uint64_t patient_us =
+        scan != nullptr ? core_.patient_until_us(id, LargeRecordPorts::kAnyKey) : 0;
+    if (scan != nullptr && now.mono_us >= scan->deadline_us && now.mono_us < patient_us) {
+      scan->deadline_us = patient_us;  // its page may hold a large record
+      deadlines_.add(id, patient_us);
+    } else if (scan != nullptr && now.mono_us >= scan->deadline_us) {
       fail(*scan, /*no_replicas=*/false);
     } else if (scan != nullptr && scan->was_refused_by_epoch) {
       again(*scan, now);

@@ -64,6 +64,8 @@ struct ShardConfig {
   size_t tree_bytes_max = 64U << 20;              // of the Merkle trees of all shards together
   /// An earlier run in the same directory may have been told dots that this one knows nothing of.
   bool has_run_before = false;
+  /// False: looks go by the order of the preference list. Either is right; the simulator has both.
+  bool looks_go_nearest = true;
   uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
   /// From so many elements on a collection is held in memory, and changes of it are sent and
   /// stored.

@@ -145,7 +145,8 @@ bool Handoff::choose_partition(NodeId whose, Target& target, Now now) const {
 void Handoff::go_on(NodeId whose, Target& target, Now now) {
   if (target.has_page) {
     has_work_ = true;
-    if (now.mono_us > target.page_ends_us && !is_moving(whose, now)) {
+    if (now.mono_us > target.page_ends_us && !is_being_read(target, now) &&
+        !is_moving(whose, now)) {
       drop_page(whose, target, now);
     }
     return;
@@ -161,6 +162,11 @@ void Handoff::go_on(NodeId whose, Target& target, Now now) {
   if (budget_bytes_ > 0 && core_.budget.may_begin(BackgroundWork::kHints, now.mono_us)) {
     read_page(whose, target, now);
   }
+}
+
+bool Handoff::is_being_read(const Target& target, Now now) const {
+  const uint64_t moved_us = target.request != 0 ? core_.large.page_moved_us(target.request) : 0;
+  return moved_us != 0 && now.mono_us < moved_us + 4 * request_timeout_us();
 }
 
 /// Whether a large hint for the target is on its way, however long that takes: sent again from its

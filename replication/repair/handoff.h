@@ -78,6 +78,7 @@ class Handoff {
   std::vector<NodeId> receivers(NodeId target, uint16_t partition, Way way) const;
   bool choose_partition(NodeId whose, Target& target, Now now) const;
   void go_on(NodeId whose, Target& target, Now now);
+  bool is_being_read(const Target& target, Now now) const;
   bool is_moving(NodeId whose, Now now);
   void read_page(NodeId whose, Target& target, Now now);
   void deliver(Target& target, const RangeEntry& entry, Now now);

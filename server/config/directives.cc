@@ -279,9 +279,9 @@ constexpr Directive kDirectives[] = {
      "Background work gives way while the 99th percentile of requests is above this. 0: half as much "
      "again as it is without such work.",
      set_number<&Config::background_p99_target_us, 0, 3'600'000'000>, print_number<&Config::background_p99_target_us>},
-    {"large-value-rate", "SIZE", "32mb", kRuntime, kOnce,
-     "How much of values above 16 MB a node receives from clients and sends in a second, as long as it "
-     "serves other requests too. 0: no limit.",
+    {"large-value-rate", "SIZE", "24mb", kRuntime, kOnce,
+     "How much of values above 16 MB a node receives from clients and sends in a second, and how much it "
+     "writes, as long as it serves other requests too. 0: no limit.",
      set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
      "How long a request waits for its quorum.",

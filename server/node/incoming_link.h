@@ -147,6 +147,7 @@ class PeerLinks::Incoming final : public TcpHandler {
     }
     owner_.events_.frame_moves(large_.id());
     if (status == FrameStatus::kNeedMore) {
+      offer_kept_parts();
       return true;
     }
     ++owner_.metrics_.frames_received;
@@ -159,6 +160,33 @@ class PeerLinks::Incoming final : public TcpHandler {
       reject("malformed content");
     }
     return is_good;
+  }
+
+  void offer_kept_parts() {
+    const auto kept = owner_.kept_.find(from_.peer_address);
+    const auto mark =
+        kept != owner_.kept_.end() ? large_.recognise(&kept->second.parts) : std::nullopt;
+    if (mark) {
+      owner_.kept_.erase(kept);
+      std::string frame;
+      encode_parts_mark(FrameKind::kPartsKept, {owner_.cluster_id_, 0}, *mark, &frame);
+      owner_.send(from_.peer_address, frame);
+    }
+  }
+
+  bool take_mark(const Frame& frame) {
+    PartsMark mark;
+    if (!decode_parts_mark(frame.payload, &mark)) {
+      return false;
+    }
+    if (frame.header.kind == FrameKind::kPartsSkipped) {
+      return large_.skip_to(mark);
+    }
+    if (const auto back = owner_.outgoing_.find(from_.peer_address);
+        back != owner_.outgoing_.end()) {
+      back->second->skip_to(mark);
+    }
+    return true;
   }
 
   void reject_for(FrameError error) {
@@ -199,6 +227,10 @@ class PeerLinks::Incoming final : public TcpHandler {
   }
 
   bool take(const Frame& frame) {
+    if (frame.header.kind == FrameKind::kPartsKept ||
+        frame.header.kind == FrameKind::kPartsSkipped) {
+      return greeted_ && take_mark(frame);
+    }
     if (frame.header.kind != FrameKind::kHello) {
       return greeted_ && owner_.events_.frame_arrived(from_, frame);
     }
@@ -221,6 +253,10 @@ class PeerLinks::Incoming final : public TcpHandler {
   }
 
   void forget() {
+    if (KeptParts parts = large_.interrupt();
+        parts.frame != nullptr && (from_.capabilities & capability::kResumes) != 0) {
+      owner_.kept_[from_.peer_address] = {std::move(parts), Loop::mono_us()};
+    }
     owner_.incoming_.remove_if([this](const auto& link) { return link.get() == this; });
   }
 

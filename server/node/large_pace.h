@@ -8,9 +8,9 @@
 
 namespace kindred {
 
-/// How fast very large values move over a node's connections, all of them together: as fast as they
-/// can while nobody else is served, else by `large-value-rate`. Each piece takes memory and CPU
-/// that small requests would wait for (docs/design/large-values.md). Any thread.
+/// How fast very large values move over a node's connections and to its disk, all of them as one:
+/// as fast as they can while nobody else is served, else by `large-value-rate`. Each piece takes
+/// memory and CPU that small requests would wait for (docs/design/large-values.md). Any thread.
 class LargePace {
  public:
   /// Shorter values are never held back.
@@ -35,22 +35,48 @@ class LargePace {
     }
   }
 
-  /// So many bytes have moved. Returns how long to wait before the next piece of that value.
+  /// So many bytes were received or sent. Returns how long to wait before the next piece of that
+  /// value.
   [[nodiscard]] uint64_t pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
-    if (bytes_per_s_ == 0 || now_us > served_us_.load(std::memory_order_relaxed) + kServedUs) {
-      return 0;
-    }
-    free_at_us_ = std::min(std::max(free_at_us_, now_us) + bytes * 1'000'000 / bytes_per_s_,
-                           now_us + kPauseUsMax);
-    return (free_at_us_ - now_us) / 1000;
+    return book(bytes, now_us, &network_free_us_);
+  }
+  /// The same for the disk, which has the rate for itself.
+  [[nodiscard]] uint64_t disk_pause_ms(size_t bytes, uint64_t now_us) {
+    const std::lock_guard lock(mutex_);
+    disk_moved_us_ = now_us;
+    return now_us < hurry_until_us_ ? 0 : book(bytes, now_us, &disk_free_us_);
+  }
+  /// Something smaller has to wait for the large values that are being written.
+  void hurry_disk(uint64_t now_us) {
+    const std::lock_guard lock(mutex_);
+    hurry_until_us_ = now_us + kHurryUs;
+  }
+  bool is_disk_moving(uint64_t now_us) {
+    const std::lock_guard lock(mutex_);
+    return disk_moved_us_ != 0 && now_us < disk_moved_us_ + kHurryUs;
   }
 
  private:
+  static constexpr uint64_t kHurryUs = 1'000'000;
+
+  /// `free_us`: when what has moved so far is paid for.
+  uint64_t book(size_t bytes, uint64_t now_us, uint64_t* free_us) const {
+    if (bytes_per_s_ == 0 || now_us > served_us_.load(std::memory_order_relaxed) + kServedUs) {
+      return 0;
+    }
+    *free_us = std::min(std::max(*free_us, now_us) + bytes * 1'000'000 / bytes_per_s_,
+                        now_us + kPauseUsMax);
+    return (*free_us - now_us) / 1000;
+  }
+
   std::atomic<uint64_t> served_us_{0};
   std::mutex mutex_;
   uint64_t bytes_per_s_ = 0;
-  uint64_t free_at_us_ = 0;  // when what has moved so far is paid for
+  uint64_t network_free_us_ = 0;
+  uint64_t disk_free_us_ = 0;
+  uint64_t disk_moved_us_ = 0;
+  uint64_t hurry_until_us_ = 0;
 };
 
 }  // namespace kindred

@@ -38,10 +38,18 @@ class LargeWork {
     return bytes;
   }
 
-  /// Calls `tell(waits, id)` for each, and forgets those that have taken too long.
-  template <typename Tell>
-  void tell(uint64_t now_us, const Tell& tell) {
+  bool any_below(NodeId waits, size_t bytes) const {
+    return std::ranges::any_of(
+        works_, [&](const Work& work) { return work.waits == waits && work.bytes < bytes; });
+  }
+  /// Forgets those that have taken too long.
+  void expire(uint64_t now_us) {
     std::erase_if(works_, [now_us](const Work& work) { return work.until_us < now_us; });
+  }
+
+  /// Calls `tell(waits, id)` for each.
+  template <typename Tell>
+  void tell(const Tell& tell) {
     for (const Work& work : works_) {
       tell(work.waits, work.id);
     }

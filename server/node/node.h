@@ -295,6 +295,7 @@ class Node final : public NodeControl,
   void tell_skills(NodeId peer, PeerSkills skills);
   void take_early();
   void frame_rejected(const std::string& from, std::string_view why) override;
+  void between_pieces(const plugins::Progress& progress);
   void route_data(NodeId from, const Frame& frame);
   uint8_t worker_of(uint16_t partition) const {
     return Worker::worker_of(partition, document_->ring, worker_count_);

@@ -460,6 +460,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
       return news_->receive(from.node, frame.payload);
     case FrameKind::kHello:
     case FrameKind::kPart:
+    case FrameKind::kPartsKept:
+    case FrameKind::kPartsSkipped:
       break;  // the links keep these to themselves
     case FrameKind::kChallenge:
     case FrameKind::kAnswer:

@@ -350,6 +350,7 @@ void Node::answer_control(const LinkHello& from, const ControlMessage& message) 
   }
   if (const auto* work = std::get_if<StillAtIt>(&message)) {
     shared_.transfers.moved(work->id, Loop::mono_us());
+    shared_.transfers.moved(LargeRecordPorts::kAnyKey, Loop::mono_us());
     return;
   }
   if (const auto* reply = std::get_if<CountKeysReply>(&message)) {

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <thread>
 #include <utility>
 
 #include "plugins/api/errno_status.h"
@@ -37,6 +39,17 @@ std::string advice_on_damaged_files(const ClusterDocument* document) {
 }
 
 }  // namespace
+
+// On a storage thread, which gives way to the workers here.
+void Node::between_pieces(const plugins::Progress& progress) {
+  key_moves(hash_in_stored_key(progress.key));
+  const bool is_paced =
+      progress.written_bytes != 0 && progress.value_bytes >= LargePace::kValueBytesMin;
+  const uint64_t pause_ms =
+      is_paced ? shared_.large_pace.disk_pause_ms(progress.written_bytes, Loop::mono_us()) : 0;
+  pause_ms != 0 ? std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms))
+                : std::this_thread::yield();
+}
 
 std::string Node::open_engines() {
   std::string error;
@@ -73,7 +86,7 @@ std::string Node::open_engines() {
     options.dir = engine_directory(config_->dir, config_->storage_engine, i);
     options.settings = config_->engine_settings;
     options.host_layout = kHostLayout;
-    options.on_progress = [this](std::string_view key) { key_moves(hash_in_stored_key(key)); };
+    options.on_progress = [this](const plugins::Progress& progress) { between_pieces(progress); };
     struct stat found {};
     situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
     error = open_engine(i, options);

@@ -57,6 +57,8 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
   }
 
+  void skip_to(const PartsMark& mark) { large_.skip_to(mark); }
+
   /// The other side is there: no use in waiting.
   void hurry() {
     if (connection_ == nullptr) {

@@ -11,9 +11,16 @@ void PartQueue::push(LargeFrame frame) {
 
 void PartQueue::next_part(std::string* part) {
   const LargeFrame& frame = frames_.front();
-  const std::string_view piece = frame.from(front_sent_bytes_).substr(0, kPartBytes);
   FrameHeader header;
   static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
+  if (front_kept_bytes_ > front_sent_bytes_) {
+    encode_parts_mark(FrameKind::kPartsSkipped, header.origin,
+                      {frame_checksum(frame.begin), front_kept_bytes_}, part);
+    waiting_bytes_ -= front_kept_bytes_ - front_sent_bytes_;
+    front_sent_bytes_ = front_kept_bytes_;
+    return;
+  }
+  const std::string_view piece = frame.from(front_sent_bytes_).substr(0, kPartBytes);
   encode_frame(FrameKind::kPart, header.origin, piece, part);
   front_sent_bytes_ += piece.size();
   waiting_bytes_ -= piece.size();
@@ -22,7 +29,15 @@ void PartQueue::next_part(std::string* part) {
   }
 }
 
+void PartQueue::skip_to(const PartsMark& mark) {
+  if (front_sent_bytes_ != 0 && mark.checksum == frame_checksum(frames_.front().begin) &&
+      mark.bytes < frames_.front().size()) {
+    front_kept_bytes_ = mark.bytes;
+  }
+}
+
 void PartQueue::begin_anew() {
+  front_kept_bytes_ = 0;
   if (front_sent_bytes_ == 0) {
     return;
   }
@@ -41,6 +56,7 @@ void PartQueue::clear() {
 void PartQueue::pop_front() {
   frames_.pop_front();
   front_sent_bytes_ = 0;
+  front_kept_bytes_ = 0;
   is_front_repeated_ = false;
 }
 

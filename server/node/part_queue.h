@@ -20,6 +20,10 @@ class PartQueue {
   /// Replaces `part` by the frame that carries the next piece. Not where empty().
   void next_part(std::string* part);
 
+  /// The other side has the first frame up to there: the next part says so, and the one after it
+  /// goes on from there. Does nothing where the mark is of another frame, or was passed.
+  void skip_to(const PartsMark& mark);
+
   /// The parts handed out are lost: begins the first frame anew, but for one that this happens to
   /// for the second time, which is dropped.
   void begin_anew();
@@ -32,6 +36,7 @@ class PartQueue {
 
   std::deque<LargeFrame> frames_;
   size_t front_sent_bytes_ = 0;
+  size_t front_kept_bytes_ = 0;  // by the other side
   bool is_front_repeated_ = false;
   size_t waiting_bytes_ = 0;
 };

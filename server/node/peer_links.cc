@@ -77,6 +77,8 @@ void PeerLinks::serve(int socket) {
 void PeerLinks::forget_unused() {
   const uint64_t now_us = Loop::mono_us();
   std::erase_if(outgoing_, [now_us](const auto& link) { return link.second->is_unused(now_us); });
+  std::erase_if(kept_,
+                [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
   drop_strangers(now_us);
 }
 

@@ -10,6 +10,7 @@
 
 #include "protocol/peer/frame.h"
 #include "protocol/peer/large_frame.h"
+#include "protocol/peer/part_reader.h"
 #include "server/figures/peer_link_metrics.h"
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
@@ -118,6 +119,13 @@ class PeerLinks {
   std::string hello_frame_;
   std::map<Address, std::unique_ptr<Outgoing>> outgoing_;
   std::list<std::unique_ptr<Incoming>> incoming_;
+  /// Of each peer, the last large frame that its link's end interrupted.
+  struct Kept {
+    KeptParts parts;
+    uint64_t since_us = 0;
+  };
+  static constexpr uint64_t kKeptUsMax = 60'000'000;
+  std::map<Address, Kept> kept_;
   Timer silence_check_;  // while there is half a frame on any link
   PeerLinkMetrics metrics_;
   std::map<std::pair<std::string, std::string>, uint64_t> told_us_;  // (host, why): when logged

@@ -204,6 +204,9 @@ bool ShardDriver::is_storing(const KeyRef& key) {
 }
 
 void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
+  if (TableId::kind_of(range.id) == IdKind::kScan && !large_work_.empty()) {
+    waiting_scans_.push_back(token);  // ranges are read behind all writes before them
+  }
   store_.read_range(range, token);
 }
 
@@ -292,6 +295,7 @@ void ShardDriver::loaded(StoreToken token, LoadStatus status, const State& state
 
 void ShardDriver::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                              bool done) {
+  std::erase(waiting_scans_, token);
   if (token >= kListingTokens) {
     list_page(token, ok, entries, done);
   } else {

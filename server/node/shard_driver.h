@@ -12,6 +12,7 @@
 #include "protocol/peer/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "replication/shard/shard.h"
+#include "server/node/large_pace.h"
 #include "server/node/large_work.h"
 #include "server/storage/state_store.h"
 
@@ -74,6 +75,10 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
 
   /// Whom to tell, every LargeWork::kTellUs, that large requests of theirs go on.
   LargeWork& large_work() { return large_work_; }
+  /// Whether a client waits behind the very large records that are being written.
+  bool is_disk_awaited() const {
+    return !waiting_scans_.empty() || large_work_.any_below(self_, LargePace::kValueBytesMin);
+  }
 
   /// Live keys of a slot in this node's copy, at most `limit`; `answer` is called later, once.
   using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
@@ -186,6 +191,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   LargeFrame last_frame_;
   uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
   LargeWork large_work_;
+  std::vector<StoreToken> waiting_scans_;
   uint64_t dropped_messages_ = 0;
   std::map<StoreToken, SlotListing> listings_;
   std::map<StoreToken, std::function<void()>> barriers_;

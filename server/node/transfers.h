@@ -4,7 +4,7 @@
 #include <mutex>
 #include <unordered_map>
 
-#include "replication/ports/messages.h"
+#include "replication/ports/large_ports.h"
 
 namespace kindred {
 
@@ -25,6 +25,7 @@ class Transfers {
   /// The same of a key at this node. True where it is time to tell the others.
   [[nodiscard]] bool key_moved(uint64_t key_hash, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
+    note(LargeRecordPorts::kAnyKey, now_us);
     Transfer& transfer = note(key_hash, now_us);
     const bool is_due = now_us >= transfer.told_us + kTellUs;
     transfer.told_us = is_due ? now_us : transfer.told_us;

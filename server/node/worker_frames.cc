@@ -39,7 +39,13 @@ void Worker::handle(DepartingLargeFrame& departing) {
 
 void Worker::tell_large_work() {
   const uint64_t now_us = refresh_now().mono_us;
-  driver_->large_work().tell(now_us, [this, now_us](NodeId waits, MessageId id) {
+  if (!shared_.large_pace.is_disk_moving(now_us)) {
+    driver_->large_work().expire(now_us);
+  }
+  if (driver_->is_disk_awaited()) {
+    shared_.large_pace.hurry_disk(now_us);
+  }
+  driver_->large_work().tell([this, now_us](NodeId waits, MessageId id) {
     if (waits == LargeWork::kAnybody) {
       control_.key_moves(id);
     } else if (waits == view_->self) {

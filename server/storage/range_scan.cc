@@ -69,7 +69,7 @@ void RangeRead::add(std::string_view stored_key, std::string_view record,
     content_.bytes.append(record);
     return;
   }
-  content_.large.push_back({key.hash, Value::copied(record)});
+  content_.large.push_back({key.hash, copy_of_record(record)});
   content_.pieces.back().record = content_.large.back().record.bytes().data();
   if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
     content_.large.push_back(

@@ -108,6 +108,21 @@ class TroubleTest(DisksTest):
         self.wait_equal(nodes[2], acknowledged, 30)
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
 
+    @unittest.skipUnless(may_mount(), "mounting a small file system takes root")
+    def test_a_value_that_no_disk_has_room_for_is_refused_alone(self):
+        nodes = self.make(4)
+        for node in nodes:
+            self.addCleanup(SmallDisk(node.data, 64).unmount)
+        self.cluster.start()
+        for node in nodes:  # one of them passes it on
+            with self.assertRaisesRegex(redis.ResponseError, "no space left for a value this large.*'dir'"):
+                client_of(node).set("k", b"v" * (80 << 20))
+            self.assertTrue(sets(node, "small", "v"))
+        self.assertIsNone(client_of(nodes[0]).get("k"))
+        self.assertEqual([node for node in nodes if "takes no writes" in node.log()], [])
+        self.assertTrue(sets(nodes[0], "k", b"v" * (8 << 20)))
+        self.assertEqual(self.cluster.stop(), [0] * 4)
+
     def check_lone_node(self, state, text):
         """A node with nobody to pass writes to."""
         node = self.make(1)[0]

@@ -1,7 +1,9 @@
 """Values of many megabytes, by real nodes: stored while a member hangs, and nobody else notices."""
 
+import concurrent.futures
 import contextlib
 import threading
+import time
 import unittest
 
 import redis
@@ -94,6 +96,86 @@ class LargeValuesTest(unittest.TestCase):
         for key in keys:
             local = self.clients[2].execute_command("DGET", f"large-{key}", "LOCAL")
             self.assertTrue(local[1] == [value_of(key, size)])
+
+
+class ProgressTest(unittest.TestCase):
+    """Work on a large value takes many times a request's time, and nobody gives up or waits for it."""
+
+    BYTES = 64 << 20
+
+    def start(self, size, directives):
+        self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
+        self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
+
+    def test_it_is_read_changed_and_deleted_through_any_node(self):
+        self.start(4, {})
+        value = value_of(1, 4 * self.BYTES)
+        self.assertTrue(self.clients[0].set("k", value))
+        for client in self.clients:
+            client.config_set("request-timeout-ms", 400)
+        self.assertEqual([client.strlen("k") for client in self.clients], [len(value)] * 4)
+        self.assertEqual(self.clients[1].keys(), [b"k"])
+        self.assertTrue(self.clients[2].expire("k", 600))
+        self.assertEqual(self.clients[3].append("k", "end"), len(value) + 3)
+        self.assertTrue(self.clients[0].get("k") == value + b"end")
+        self.assertGreater(self.clients[0].ttl("k"), 500)
+        self.assertEqual(self.clients[1].delete("k"), 1)
+
+    def test_changes_through_all_nodes_at_once_each_count_once(self):
+        self.start(3, {"request-timeout-ms": 10000})
+        self.assertEqual(self.clients[0].setrange("k", VALUE_BYTES - 1, "x"), VALUE_BYTES)
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            lengths = pool.map(lambda number: self.clients[number % 3].append("k", "y"), range(12))
+        self.assertEqual(sorted(lengths), list(range(VALUE_BYTES + 1, VALUE_BYTES + 13)))
+
+    def test_it_gives_way_only_while_others_are_served(self):
+        self.start(1, {"large-value-rate": "8mb"})
+        value, client = value_of(1, self.BYTES // 4 + 8), self.clients[0]
+
+        def seconds_of_get(other_request):
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                begun, reading = time.monotonic(), pool.submit(client.get, "k")
+                while not concurrent.futures.wait([reading], 0.005).done:
+                    other_request()
+                self.assertTrue(reading.result() == value)
+                return time.monotonic() - begun
+
+        client.set("k", value)
+        beside_others = seconds_of_get(client.ping)
+        self.assertGreater(beside_others, 1)
+        self.assertLess(min(seconds_of_get(lambda: None) for _ in range(3)), beside_others / 2)
+
+    def test_an_interrupted_hint_goes_on_where_it_was(self):
+        self.start(3, {"anti-entropy-interval-ms": 0, "large-value-rate": "16mb"})
+        holder, target, value = self.clients[0], self.cluster.nodes[2], value_of(1, self.BYTES)
+
+        def halt_target():
+            downs = self.cluster.nodes[0].log().count(f"{target.name} is down")
+            target.pause()
+            wait_until(lambda: self.cluster.nodes[0].log().count(f"{target.name} is down") > downs,
+                       TIMEOUT_S, "it is taken for down")
+
+        def received():
+            self.clients[2].set("small", 1)  # so that the hint is held to its rate
+            return self.clients[2].info("stats")["total_net_repl_input_bytes"]
+
+        def hints():
+            return holder.info("replication")["hints_pending"]
+
+        halt_target()
+        self.assertTrue(holder.set("k", value))
+        wait_until(hints, TIMEOUT_S, "the hint is kept")
+        target.resume()
+        self.cluster.settle()
+        while received() < self.BYTES // 2:
+            self.assertGreater(hints(), 0)
+        halt_target()
+        target.resume()
+        self.cluster.settle()
+        while hints() > 0 and received() < 2 * self.BYTES:
+            pass
+        self.assertLess(received(), 1.3 * self.BYTES)
+        self.assertTrue(self.clients[2].execute_command("DGET", "k", "LOCAL")[1] == [value])
 
 
 class EveryWayTest(unittest.TestCase):

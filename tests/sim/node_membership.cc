@@ -236,6 +236,8 @@ void SimNode::install_in_shard(uint8_t shard,
   if (is_first) {
     const Plan& plan = cluster_.plan();
     ShardConfig config;
+    // The seeds that catch planted bugs are below this, and were found without it.
+    config.looks_go_nearest = plan.seed > 3000 || plan.seed % 16 == 0;
     config.told_keys_max = plan.seed % 2 == 0 ? 8 : 1024;  // few: some are dropped
     // Collections count as large long before they are.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;

@@ -130,6 +130,18 @@ TEST_F(LargeString, RequestsWaitForAsLongAsTheirKeyMovesAtAnyNode) {
   EXPECT_EQ(node_.outcome(changed).code, OutcomeCode::kNoQuorumRead);
 }
 
+TEST_F(LargeString, AScanWaitsForAsLongAsAnyKeyMoves) {
+  constexpr ClientToken kToken = 99;
+  node_.shard().submit_scan(kToken, ScanRequest{}, node_.now);
+  for (int tenth = 0; tenth < 30; ++tenth) {
+    node_.ports.moved[LargeRecordPorts::kAnyKey] = node_.now.mono_us;
+    node_.pass_ms(100);
+  }
+  EXPECT_FALSE(node_.ports.scanned(kToken));
+  node_.pass_ms(1100);
+  EXPECT_FALSE(node_.ports.page(kToken).ok);
+}
+
 TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhereTheDiskHasNoRoomForIt) {
   node_.ports.room_bytes = kBytes / 2;
   const std::string value(kBytes, 'v');

@@ -93,8 +93,12 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
   LookedWrite looked;
   looked.id = 7;
   looked.entries = entries;
-  for (const Message& message :
-       {Message(fetched), Message(request), Message(reply), Message(page), Message(looked)}) {
+  const LookReply::Held held[] = {{true, {}}, {false, load}};
+  LookReply seen;
+  seen.id = 7;
+  seen.held = held;
+  for (const Message& message : {Message(fetched), Message(request), Message(reply), Message(page),
+                                 Message(looked), Message(seen)}) {
     ASSERT_EQ(load_of(message).bytes().data(), load.data()) << message.index();
     const LargeFrame frame = large_frame_of(message, Value::copied(load), kOrigin);
     FrameBuilder builder;

@@ -29,6 +29,18 @@ TEST(LargePaceTest, ValuesShareTheRateAndNoneStandsStill) {
   EXPECT_EQ(pace.pause_ms(10'000'000, kLaterUs), LargePace::kPauseUsMax / 1000);
 }
 
+TEST(LargePaceTest, TheDiskHasTheRateForItselfUnlessSomethingSmallerWaitsForIt) {
+  LargePace pace;
+  pace.set_rate(1'000'000);
+  pace.note_small_request(kLaterUs);
+  EXPECT_FALSE(pace.is_disk_moving(kLaterUs));
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
+  EXPECT_EQ(pace.disk_pause_ms(10'000, kLaterUs), 10U);
+  pace.hurry_disk(kLaterUs);
+  EXPECT_EQ(pace.disk_pause_ms(10'000, kLaterUs), 0U);
+  EXPECT_TRUE(pace.is_disk_moving(kLaterUs));
+}
+
 TEST(TransfersTest, OthersAreToldOfAKeyAtOnceAndThenNowAndThen) {
   Transfers transfers;
   EXPECT_TRUE(transfers.key_moved(7, kLaterUs));

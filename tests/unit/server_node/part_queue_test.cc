@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "protocol/peer/frame_reader.h"
+#include "protocol/peer/part_reader.h"
 #include "server/node/large_work.h"
 #include "server/node/transfers.h"
 
@@ -53,7 +54,9 @@ TEST(PartQueueTest, PartsMakeTheFramesInTheirOrder) {
   queue.push(second);
   EXPECT_EQ(queue.waiting_bytes(), first.size() + second.size());
   std::vector<MessageId> ids;
-  queue.visit_ids([&](MessageId id) { ids.push_back(id); });
+  for (const LargeFrame& frame : queue.frames()) {
+    ids.push_back(frame.id);
+  }
   EXPECT_EQ(ids, (std::vector<MessageId>{1, 2}));
   EXPECT_TRUE(joined(queue, 100) == bytes_of(first) + bytes_of(second));
   EXPECT_TRUE(queue.empty());
@@ -92,11 +95,94 @@ TEST(TransfersTest, TellWhenPartsLastMoved) {
   EXPECT_EQ(transfers.moved_us(8), 0U) << "forgotten";
 }
 
+class ResumedFrameTest : public ::testing::Test {
+ protected:
+  static std::string record_of(char last) {
+    std::string record;
+    for (char part = 'a'; part < 'i'; ++part) {
+      record.append(kPartBytes, part == 'd' ? last : part);
+    }
+    return record;
+  }
+  static LargeFrame hint(MessageId id, const std::string& record) {
+    Replicate write;
+    write.id = id;
+    write.key.key = "k";
+    write.record = record;
+    return large_frame_of(write, Value::copied(record), {1, 1});
+  }
+  /// Hands so many parts from the queue to the reader, and its offers back.
+  FrameStatus pass(PartQueue& queue, PartReader& reader, size_t parts) {
+    FrameStatus status = FrameStatus::kNeedMore;
+    for (; parts > 0 && status == FrameStatus::kNeedMore; --parts) {
+      std::string part;
+      queue.next_part(&part);
+      FrameHeader header;
+      EXPECT_EQ(read_frame_header(part, kFramePayloadBytesMax, &header), FrameError::kNone);
+      const std::string_view payload = std::string_view(part).substr(kFrameHeaderBytes);
+      passed_bytes_ += payload.size();
+      if (PartsMark mark; header.kind == FrameKind::kPartsSkipped) {
+        EXPECT_TRUE(decode_parts_mark(payload, &mark) && reader.skip_to(mark));
+      } else if (status = reader.add(payload); status == FrameStatus::kNeedMore) {
+        queue.skip_to(reader.recognise(&kept_).value_or(PartsMark{}));
+      }
+    }
+    return status;
+  }
+  void interrupt_after(size_t parts, const LargeFrame& frame) {
+    PartQueue queue;
+    PartReader reader;
+    reader.set_cluster(1);
+    queue.push(frame);
+    ASSERT_EQ(pass(queue, reader, parts), FrameStatus::kNeedMore);
+    kept_ = reader.interrupt();
+  }
+  FrameStatus finish(const LargeFrame& frame) {
+    PartQueue queue;
+    queue.push(frame);
+    passed_bytes_ = 0;
+    reader_.set_cluster(1);
+    const FrameStatus status = pass(queue, reader_, 100);
+    EXPECT_EQ(queue.waiting_bytes(), 0U);
+    return status;
+  }
+
+  PartReader reader_;
+  KeptParts kept_;
+  size_t passed_bytes_ = 0;
+};
+
+TEST_F(ResumedFrameTest, GoesOnWhereItWasHoweverOftenItIsInterrupted) {
+  const std::string record = record_of('d');
+  interrupt_after(1 + 5, hint(1, record));
+  interrupt_after(1 + 1, hint(2, record));          // before it has skipped
+  interrupt_after(1 + 1 + 1 + 1, hint(3, record));  // one more part
+  const LargeFrame last = hint(4, record);
+  ASSERT_EQ(finish(last), FrameStatus::kFrame);
+  EXPECT_LT(passed_bytes_, 3 * kPartBytes + 1000);
+  const auto assembled = reader_.take();
+  EXPECT_TRUE(std::string_view(assembled->data() + kHeadRoomBytes, last.size()) == bytes_of(last));
+}
+
+TEST_F(ResumedFrameTest, AnotherRecordIsSentFromItsBeginning) {
+  interrupt_after(1 + 5, hint(1, record_of('d')));
+  std::string other = record_of('d');
+  other[3] = '!';
+  EXPECT_EQ(finish(hint(2, other)), FrameStatus::kFrame);
+  EXPECT_GT(passed_bytes_, other.size());
+}
+
+TEST_F(ResumedFrameTest, OneThatWasMistakenForTheKeptOneIsRefused) {
+  interrupt_after(1 + 5, hint(1, record_of('d')));
+  EXPECT_EQ(finish(hint(2, record_of('!'))), FrameStatus::kError);
+}
+
 TEST(LargeWorkTest, IsToldUntilItEndsOrTakesTooLong) {
   LargeWork work;
   const auto told = [&work](uint64_t now_us) {
     std::vector<std::pair<NodeId, MessageId>> all;
-    work.tell(now_us, [&all](NodeId waits, MessageId id) { all.emplace_back(waits, id); });
+    work.expire(now_us);
+    work.tell([&all](NodeId waits, MessageId id) { all.emplace_back(waits, id); });
     return all;
   };
   using Told = std::vector<std::pair<NodeId, MessageId>>;
