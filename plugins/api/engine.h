@@ -69,6 +69,8 @@ struct EngineStats {
   std::uint64_t data_bytes = 0;  // keys and values as the host gave them
   std::uint64_t memory_bytes = 0;
   std::uint64_t disk_bytes = 0;
+  // What it has mapped by itself, of which the allocator knows nothing. Not for plugins.
+  std::uint64_t mapped_bytes = 0;
   // The engine's own figures, shown to operators.
   std::vector<std::pair<std::string, std::uint64_t>> others;
 };
@@ -177,6 +179,7 @@ struct Progress {
   std::string_view key;
   std::size_t value_bytes = 0;
   std::size_t written_bytes = 0;  // of this piece; 0: it was read
+  bool is_awaited = false;        // by the write of a short value
 };
 
 struct OpenOptions {

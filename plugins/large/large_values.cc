@@ -34,7 +34,13 @@ class LargeValuesEngine final : public Engine {
   LargeValuesEngine(std::unique_ptr<Engine> engine, const OpenOptions& options,
                     std::uint64_t file_value_bytes)
       : engine_(std::move(engine)),
-        files_(options.dir + kDirectory, options.on_progress),
+        files_(options.dir + kDirectory,
+               [this, tell = options.on_progress](Progress progress) {
+                 progress.is_awaited = short_ones_waiting_ != 0;
+                 if (tell) {
+                   tell(progress);
+                 }
+               }),
         file_value_bytes_(file_value_bytes) {}
 
   ~LargeValuesEngine() override { static_cast<void>(close()); }
@@ -229,7 +235,10 @@ class LargeValuesEngine final : public Engine {
   // Into a file, which `small` is to refer to.
   Status store(std::string_view key, std::string_view value, WriteBatch* small,
                std::vector<Stored>* stored) {
+    const int is_short = value.size() <= kFileValueBytes ? 1 : 0;
+    short_ones_waiting_ += is_short;
     const std::lock_guard writing(write_mutex_);
+    short_ones_waiting_ -= is_short;
     const Reference reference{++last_file_, value.size()};
     Status status = files_.write(reference.file, key, value);
     if (status.ok()) {
@@ -309,6 +318,7 @@ class LargeValuesEngine final : public Engine {
   bool is_closed_ = false;
 
   std::mutex write_mutex_;  // one file after the other: they share a device with everybody's syncs
+  std::atomic<int> short_ones_waiting_{0};  // for it
   std::uint64_t last_file_ = 0;
 
   std::mutex remove_mutex_;  // while files go

@@ -111,6 +111,7 @@ class MemoryEngine : public Engine {
     EngineStats stats;
     stats.records = index_.size();
     stats.data_bytes = data_bytes_;
+    stats.mapped_bytes = index_.records().mapped_bytes();
     stats.memory_bytes = index_.records().block_bytes() + index_.memory_bytes();
     return stats;
   }

@@ -54,6 +54,7 @@ class Records {
   Record make(std::string_view key, std::string_view value);
   void free(Record record);
 
+  std::size_t mapped_bytes() const { return small_.memory_bytes(); }
   bool any_large() const { return large_bytes_ != 0; }
   // Of the blocks that records have.
   std::size_t block_bytes() const { return small_bytes_ + large_bytes_; }

@@ -16,6 +16,8 @@ namespace {
 /// Nodes that handle large values are less prompt: so many more times a request's time may pass
 /// between two signs that one goes on.
 constexpr uint64_t kLargePatience = 2;
+/// Who waits for a request that runs elsewhere, or in a batch, waits for its transfers too.
+constexpr uint64_t kKeyWorksOfRequest = 5;
 
 /// What the request's messages go by.
 MessageId message_id(const CoordinatedOp& op) {
@@ -333,7 +335,12 @@ void Coordinator::on_due(uint64_t id, Now now) {
   if (now.mono_us < op->deadline_us) {
     return on_wait(*op, now);
   }
-  if (const uint64_t patient_us = core_.patient_until_us(message_id(*op), op->key.hash());
+  const bool waits_for_coordinator =
+      op->stage == Stage::kElsewhere || op->stage == Stage::kModifying;
+  const uint64_t key_until_us =
+      op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * ShardCore::kKeyWorkUsMax;
+  if (const uint64_t patient_us =
+          core_.patient_after(core_.moved_us(message_id(*op), op->key.hash(), key_until_us));
       patient_us != 0) {
     const uint64_t due_us =
         patient_us + kLargePatience * core_.config.request_timeout_ms * kUsPerMs;

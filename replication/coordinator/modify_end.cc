@@ -188,7 +188,9 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
   }
   if (now.mono_us >= batch->deadline_us) {
     for (const Batch::Key& one : batch->keys) {
-      batch->deadline_us = std::max(batch->deadline_us, core_.patient_until_us(id, one.key.hash()));
+      const uint64_t moved_us =
+          core_.moved_us(id, one.key.hash(), batch->started_us + ShardCore::kKeyWorkUsMax);
+      batch->deadline_us = std::max(batch->deadline_us, core_.patient_after(moved_us));
     }
     if (now.mono_us < batch->deadline_us) {
       return deadlines_.add(id, batch->deadline_us);  // a large state is on its way

@@ -39,6 +39,7 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   scan.page_bytes = kScanPageBytesMax;
   const uint32_t timeout_ms =
       request.timeout_ms != 0 ? request.timeout_ms : core_.config.request_timeout_ms;
+  scan.started_us = now.mono_us;
   scan.deadline_us = now.mono_us + uint64_t{timeout_ms} * 1000;
   scan.partition = static_cast<uint16_t>(core_.cluster().ring.partition_of(slot_of(scan.cursor)));
   scan.first_layer = densest_layer(scan.partition, now);
@@ -297,7 +298,7 @@ void Scanner::tick(Now now) {
   deadlines_.expire(now.mono_us, [this, now](uint64_t id) {
     Scan* scan = table_.find(id);
     const uint64_t patient_us =
-        scan != nullptr ? core_.patient_until_us(id, LargeRecordPorts::kAnyKey) : 0;
+        scan != nullptr ? core_.patient_after(core_.page_moved_us(id, scan->started_us)) : 0;
     if (scan != nullptr && now.mono_us >= scan->deadline_us && now.mono_us < patient_us) {
       scan->deadline_us = patient_us;  // its page may hold a large record
       deadlines_.add(id, patient_us);

@@ -47,6 +47,7 @@ class Scanner {
     uint64_t cursor = 0;
     uint32_t count = 0;
     uint32_t page_bytes = 0;
+    uint64_t started_us = 0;
     uint64_t deadline_us = 0;
     Epoch epoch = 0;
     bool was_refused_by_epoch = false;

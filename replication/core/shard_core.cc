@@ -305,7 +305,8 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
   if (KINDRED_BUG(layer_counted_with_the_first)) {
     key.partition = static_cast<uint16_t>(partitions_.first_layer(key.partition));
   }
-  if (!takes_writes()) {
+  if (!takes_writes() ||
+      (record.size() >= kLargeValueBytes && !large.has_room_for(record.size()))) {
     return StoreStatus::kFailed;  // the engine was not touched: the actor remembers all
   }
   key_changes.note(key.hash);

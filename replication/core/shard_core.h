@@ -163,12 +163,23 @@ class ShardCore {
   const ClusterDocument& cluster() const { return *cluster_; }
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
-  /// Until when to wait for what parts of large messages of this id bring, which move or lately
-  /// did, or for work on a large record of the key; 0: there are none.
-  uint64_t patient_until_us(MessageId id, uint64_t key_hash = 0) const {
-    const uint64_t moved_us = std::max(large.moved_us(id), large.moved_us(key_hash));
-    return moved_us != 0 ? moved_us + uint64_t{config.request_timeout_ms} * 1000 : 0;
+  /// What a node takes at most to read or to change a record. Work on a key may be anybody's, and
+  /// what is waited for lost: so it is a reason to wait for no longer.
+  static constexpr uint64_t kKeyWorkUsMax = 60'000'000;
+  /// When what goes by this id last moved (LargeRecordPorts::moved_us()), or the key did, as long
+  /// as that was before `key_until_us`; 0: not lately.
+  uint64_t moved_us(MessageId id, uint64_t key_hash, uint64_t key_until_us) const {
+    return std::max(large.moved_us(id), std::min(large.moved_us(key_hash), key_until_us));
   }
+  /// The same for the page of a range, which may hold any key.
+  uint64_t page_moved_us(MessageId id, uint64_t asked_us) const {
+    return moved_us(id, LargeRecordPorts::kAnyKey, asked_us + kKeyWorkUsMax);
+  }
+  /// Until when to wait for something that moved then; 0: it did not.
+  uint64_t patient_after(uint64_t last_moved_us) const {
+    return last_moved_us != 0 ? last_moved_us + uint64_t{config.request_timeout_ms} * 1000 : 0;
+  }
+  uint64_t patient_until_us(MessageId id) const { return patient_after(large.moved_us(id)); }
   /// Where the key is of another partition than it says: by its name, and this shard's document.
   KeyRef placed(const KeyRef& key) const;
   /// Whether any key may be of another partition than its slot alone tells.

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -31,10 +30,6 @@ class LargeRecordPorts {
   /// Now::mono_us; 0: none lately. For a key's hash: when any node last read, computed, wrote or
   /// sent a large record of it. A deadline is for a lack of progress, not for size.
   [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }
-  /// The same for the page of a range, which may hold any key.
-  [[nodiscard]] uint64_t page_moved_us(MessageId id) const {
-    return std::max(moved_us(id), moved_us(kAnyKey));
-  }
   /// For moved_us(): the last of all keys. No message has this id.
   static constexpr MessageId kAnyKey = ~MessageId{0};
   /// Whether the disk can take a record of so many bytes, and small ones after it.

@@ -40,7 +40,7 @@ bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
   exchange.end.peer = peer;
   exchange.epoch = core_.epoch(partition);
   exchange.flush_stamp = core_.cluster().flush_stamp;
-  exchange.heard_us = now.mono_us;
+  exchange.begun_us = exchange.heard_us = now.mono_us;
   exchange.descent.emplace();
   advance(exchange, now);
   return true;

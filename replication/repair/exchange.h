@@ -63,6 +63,7 @@ class Exchanges {
     ExchangeEnd end;
     Epoch epoch = 0;
     Stamp flush_stamp = 0;
+    uint64_t begun_us = 0;
     uint64_t heard_us = 0;    // when it last came on
     Rounds own_rounds;        // when this side's part of the page was asked for
     bool is_waiting = false;  // for the peer's or the engine's answer to `id`

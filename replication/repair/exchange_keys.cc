@@ -177,7 +177,8 @@ void Exchanges::tick(Now now) {
 
 /// A large state comes in parts, and is heard of only when it is whole.
 void Exchanges::note_moving_states(Exchange& exchange) {
-  exchange.heard_us = std::max(exchange.heard_us, core_.large.page_moved_us(exchange.id));
+  exchange.heard_us =
+      std::max(exchange.heard_us, core_.page_moved_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {
     if (keys_.find(id)->exchange == exchange.id) {
       exchange.heard_us = std::max(exchange.heard_us, core_.large.moved_us(id));

@@ -150,7 +150,7 @@ void Fill::tick(Now now) {
     }
     if (fill.progress.source != 0 && fill.request != 0 &&
         now.mono_us > fill.asked_us + kFillPageTimeoutUs &&
-        now.mono_us > core_.large.page_moved_us(fill.request) + kFillPageTimeoutUs) {
+        now.mono_us > core_.page_moved_us(fill.request, fill.asked_us) + kFillPageTimeoutUs) {
       rewind(fill);
     }
     if (fill.request == 0 && fill.stores_waiting == 0) {

@@ -165,7 +165,8 @@ void Handoff::go_on(NodeId whose, Target& target, Now now) {
 }
 
 bool Handoff::is_being_read(const Target& target, Now now) const {
-  const uint64_t moved_us = target.request != 0 ? core_.large.page_moved_us(target.request) : 0;
+  const uint64_t moved_us =
+      target.request != 0 ? core_.page_moved_us(target.request, target.page_ends_us) : 0;
   return moved_us != 0 && now.mono_us < moved_us + 4 * request_timeout_us();
 }
 

@@ -52,7 +52,7 @@ std::string label(std::string_view name, std::string_view value) {
 }
 
 void write_table(const NodeFigures& figures, std::string* out) {
-  const MetricFigures values{figures, process_figures()};
+  const MetricFigures values{figures, process_figures(figures.sum.engine.mapped_bytes)};
   for (const MetricSpec& metric : metric_table()) {
     const bool is_counter = metric.kind == MetricSpec::Kind::kCounter;
     head(metric.name, is_counter ? "counter" : "gauge", metric.help, out);

@@ -105,7 +105,7 @@ class MemoryUsage final : public Stages {
   void begin(Call& call) override {
     question_ = encode_question({.what = StringQuestion::What::kLength});
     Operation length = operation(call, OpKind::kRead, 2);
-    length.flags = op_flag::kWantAnswer;
+    length.flags = op_flag::kWantAnswer | op_flag::kWantState;  // no resolver hides siblings
     length.value = Value::borrowed(question_);
     ask_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {
       Outcome& outcome = outcomes.front();

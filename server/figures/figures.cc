@@ -76,6 +76,7 @@ void WorkerFigures::add(const WorkerFigures& other) {
   engine.records += other.engine.records;
   engine.data_bytes += other.engine.data_bytes;
   engine.memory_bytes += other.engine.memory_bytes;
+  engine.mapped_bytes += other.engine.mapped_bytes;
   engine.disk_bytes += other.engine.disk_bytes;
   for (size_t kind = 0; kind < listened.size(); ++kind) {
     std::vector<uint64_t> all;

@@ -105,7 +105,7 @@ void clients_section(const NodeFigures& figures, std::string* out) {
 }
 
 void memory_section(const NodeFigures& figures, std::string* out) {
-  const ProcessFigures process = process_figures();
+  const ProcessFigures process = process_figures(figures.sum.engine.mapped_bytes);
   const uint64_t overhead_bytes = figures.startup_bytes + figures.client_bytes;
   line(out, "used_memory", process.used_bytes);
   line(out, "used_memory_human", human_bytes(process.used_bytes));

@@ -29,19 +29,19 @@ uint64_t microseconds(const timeval& time) {
 
 }  // namespace
 
-ProcessFigures process_figures() {
+ProcessFigures process_figures(uint64_t mapped_bytes) {
   const struct mallinfo2 heap = ::mallinfo2();
   rusage usage{};
   ::getrusage(RUSAGE_SELF, &usage);
   ProcessFigures figures;
-  figures.used_bytes = heap.uordblks + heap.hblkhd;
+  figures.used_bytes = heap.uordblks + heap.hblkhd + mapped_bytes;
   figures.resident_bytes = resident_bytes();
   figures.resident_peak_bytes =
       std::max(figures.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) * 1024);
   figures.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page_bytes();
   figures.user_cpu_us = microseconds(usage.ru_utime);
   figures.system_cpu_us = microseconds(usage.ru_stime);
-  figures.held_bytes = heap.arena + heap.hblkhd;
+  figures.held_bytes = heap.arena + heap.hblkhd + mapped_bytes;
   ::getrusage(RUSAGE_THREAD, &usage);
   figures.thread_user_cpu_us = microseconds(usage.ru_utime);
   figures.thread_system_cpu_us = microseconds(usage.ru_stime);

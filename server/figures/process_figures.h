@@ -18,6 +18,7 @@ struct ProcessFigures {
 };
 
 /// As of now.
-ProcessFigures process_figures();
+/// `mapped_bytes`: what engines use beside the allocator.
+ProcessFigures process_figures(uint64_t mapped_bytes = 0);
 
 }  // namespace kindred

@@ -164,7 +164,9 @@ std::string restore_backup(const std::string& backup, const std::string& dir,
     }
   }
   for (const char* name : {kLibrariesFile, kScriptsFile}) {
-    if (error.empty() && fs::exists(fs::path(backup) / name, failure)) {
+    // Earlier versions wrote empty ones where there was nothing to keep.
+    if (error.empty() && fs::exists(fs::path(backup) / name, failure) &&
+        !fs::is_empty(fs::path(backup) / name, failure)) {
       error = replace_file(fs::path(dir) / name, read_file(fs::path(backup) / name));
     }
   }

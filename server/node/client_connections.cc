@@ -47,6 +47,7 @@ struct ClientConnections::Client final : TcpHandler {
   ClientConnections& owner;
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
+  size_t piece_bytes = 0;  // of a very large value, since the last pause
   bool is_paused = false;
 };
 
@@ -158,9 +159,14 @@ void ClientConnections::send_output(Client& client) {
   }
 }
 
-/// For one turn of the loop at least.
+/// After each piece, for one turn of the loop at least.
 void ClientConnections::pause(Client& client, size_t moved_bytes) {
-  pause_ms_ = stopping_ ? 0 : pace_.pause_ms(moved_bytes, Loop::mono_us());
+  client.piece_bytes += moved_bytes;
+  if (client.piece_bytes < LargePace::kPieceBytes) {
+    return;
+  }
+  const size_t bytes = std::exchange(client.piece_bytes, 0);
+  pause_ms_ = stopping_ ? 0 : pace_.pause_ms(bytes, Loop::mono_us());
   client.is_paused = true;
   paused_.push_back(client.session->id());
 }

@@ -23,8 +23,9 @@ class LargePace {
   static constexpr uint64_t kPauseUsMax = 50'000;
 
   /// 0: no limit.
-  void set_rate(uint64_t bytes_per_s) {
+  void set_rate(uint64_t bytes_per_s, bool holds_for_disk = true) {
     const std::lock_guard lock(mutex_);
+    holds_for_disk_ = holds_for_disk;
     bytes_per_s_ = bytes_per_s;
   }
 
@@ -45,7 +46,7 @@ class LargePace {
   [[nodiscard]] uint64_t disk_pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     disk_moved_us_ = now_us;
-    return now_us < hurry_until_us_ ? 0 : book(bytes, now_us, &disk_free_us_);
+    return now_us < hurry_until_us_ || !holds_for_disk_ ? 0 : book(bytes, now_us, &disk_free_us_);
   }
   /// Something smaller has to wait for the large values that are being written.
   void hurry_disk(uint64_t now_us) {
@@ -73,6 +74,7 @@ class LargePace {
   std::atomic<uint64_t> served_us_{0};
   std::mutex mutex_;
   uint64_t bytes_per_s_ = 0;
+  bool holds_for_disk_ = true;
   uint64_t network_free_us_ = 0;
   uint64_t disk_free_us_ = 0;
   uint64_t disk_moved_us_ = 0;

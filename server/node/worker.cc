@@ -115,8 +115,14 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
   hub_.share_access_log(setup.access_log);
   hub_.share_scripts(setup.scripts, setup.libraries, setup.log_script);
   hub_.set_users(setup.users);
-  shared_.large_pace.set_rate(config_->large_value_bytes_per_s);
+  set_large_pace();
   watch_idle_clients();
+}
+
+/// Where writes are not synced nobody waits for the disk, and large ones would gather in memory.
+void Worker::set_large_pace() {
+  shared_.large_pace.set_rate(config_->large_value_bytes_per_s,
+                              syncs_all(*config_, engine_capabilities_));
 }
 
 void Worker::watch_idle_clients() {
@@ -190,7 +196,7 @@ SessionSettings Worker::session_settings() const {
 void Worker::set_config(std::shared_ptr<const Config> config) {
   config_ = std::move(config);
   settings_ = session_settings();
-  shared_.large_pace.set_rate(config_->large_value_bytes_per_s);
+  set_large_pace();
   watch_idle_clients();
   if (!syncs_all(*config_, engine_capabilities_)) {
     store_->expect_unsynced();

@@ -173,6 +173,7 @@ class Worker final : public ShardOutlet {
   void note_mended_copies();
   void tell_progress();
   void tell_large_work();
+  void set_large_pace();
   void watch_idle_clients();
   void await_cycles();
   void take_copy_news();

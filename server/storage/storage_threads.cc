@@ -71,7 +71,8 @@ void StorageThreads::submit(std::vector<StorageRead>* loads) {
   {
     const std::lock_guard lock(read_mutex_);
     std::move(loads->begin(), loads->end(), std::back_inserter(reads_));
-    are_all_held_up = busy_readers_ == readers_.size() && Clock::now() > read_begun_ + kLongRead;
+    are_all_held_up = !stopping_reads_ && busy_readers_ == readers_.size() &&
+                      Clock::now() > read_begun_ + kLongRead;
   }
   if (are_all_held_up && readers_.size() < kReadersMax) {
     readers_.emplace_back([this] { read_loop(); });

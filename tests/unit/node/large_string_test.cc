@@ -130,6 +130,30 @@ TEST_F(LargeString, RequestsWaitForAsLongAsTheirKeyMovesAtAnyNode) {
   EXPECT_EQ(node_.outcome(changed).code, OutcomeCode::kNoQuorumRead);
 }
 
+TEST_F(LargeString, ARequestThatWasLostEndsThoughOthersKeepItsKeyMoving) {
+  const ClientToken read = node_.submit(Node::read());
+  const ClientToken changed = append();
+  node_.shard().submit_scan(99, ScanRequest{}, node_.now);
+  for (int half = 0; half < 2 * 65; ++half) {
+    node_.ports.moved[Node::key("k").hash] = node_.now.mono_us;
+    node_.ports.moved[LargeRecordPorts::kAnyKey] = node_.now.mono_us;
+    node_.pass_ms(500);
+  }
+  EXPECT_TRUE(node_.replied(read));
+  EXPECT_TRUE(node_.replied(changed));
+  EXPECT_TRUE(node_.ports.scanned(99));
+}
+
+TEST_F(LargeString, ACopyWithoutRoomForOneKeepsItsActor) {
+  node_.ports.room_bytes = 0;
+  const ActorId actor = node_.actor();
+  const std::string record = node_.ports.records.add(
+      register_state({stamp_ms_from(node_.now, -5), 9}, std::string(kBytes, 'v')));
+  node_.shard().receive(2, Replicate{5, kEpoch, {}, Node::key("k"), record}, node_.now);
+  EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kFailed);
+  EXPECT_EQ(node_.actor(), actor);
+}
+
 TEST_F(LargeString, AScanWaitsForAsLongAsAnyKeyMoves) {
   constexpr ClientToken kToken = 99;
   node_.shard().submit_scan(kToken, ScanRequest{}, node_.now);

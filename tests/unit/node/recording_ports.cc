@@ -14,7 +14,10 @@ std::string RecordingPorts::name_of(const KeyRef& key) {
 std::string Records::add(const State& state) {
   states_.push_back(state);
   states_.back().own();
-  return std::to_string(states_.size() - 1);
+  // As long as a large value in it, behind zeros.
+  const size_t bytes = state.siblings.empty() ? 0 : state.siblings.back().value.size();
+  return std::string(bytes >= kLargeValueBytes ? bytes : 0, '0') +
+         std::to_string(states_.size() - 1);
 }
 
 bool Records::read(std::string_view record, State* state) const {

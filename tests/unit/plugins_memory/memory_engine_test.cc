@@ -48,6 +48,7 @@ TEST(MemoryEngineTest, StatsFollowPutsOverwritesAndRemovals) {
   EXPECT_EQ(engine.stats().records, 2u);
   EXPECT_EQ(engine.stats().data_bytes, 3u + 3 + 5 + 1000);
   EXPECT_GT(engine.stats().memory_bytes, 1011u);
+  EXPECT_GT(engine.stats().mapped_bytes, 0u) << "or used_memory would leave small records out";
   ASSERT_TRUE(engine.erase("k", "l").ok());
   EXPECT_EQ(engine.stats().records, 1u);
   EXPECT_EQ(engine.stats().data_bytes, 1005u);
