@@ -206,6 +206,7 @@ class ModifyBatches {
   std::unordered_map<uint64_t, Storing> storing_;   // by the batch's id when it was written
   uint64_t told_queued_us_ = 0;
   NodeId last_asked_ = 0;
+  uint64_t met_until_us_ = 0;  // see ask_nearest()
   bool is_starting_ = false;
   size_t written_bytes_ = 0;  // since the last tick; see kWrittenInTurnMax
 };

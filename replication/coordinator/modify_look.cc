@@ -13,6 +13,8 @@ namespace {
 
 /// Where others outrun every look, so many begin at once; then each waits for a tick.
 constexpr uint32_t kLooksAtOnce = 8;
+/// For so long after its look another node is taken to serve keys of this one.
+constexpr uint64_t kMetUs = 3'000'000;
 
 template <typename List>
 bool contains(const List& list, NodeId node) {
@@ -114,6 +116,10 @@ void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> hel
   batch.told.add(own);
   batch.clean = core_.rounds(partition).clean;
   for (Batch::Key& one : batch.keys) {
+    const ToldStamps::Told* before = core_.told_stamps.find(one.key.hash());
+    if (before != nullptr && before->by != core_.self && before->by != 0) [[unlikely]] {
+      met_until_us_ = std::max(met_until_us_, before->at_us + kMetUs);
+    }
     core_.tell(one.key.ref(), batch.dot, core_.self, now);
   }
   if (judge_look(batch) == Verdict::kMet) {
@@ -172,11 +178,16 @@ void ModifyBatches::ask(Batch& batch, NodeId node) {
 
 /// Any owner will do for a look. One that this node exchanges messages with anyway takes it in the
 /// same frame and turn: the node that passed the request on, or the one that was asked last.
+///
+/// Two nodes that serve one key do better to ask each other, as they do by the list: then the third
+/// copy is told nothing, and refuses neither's write. So only the first owner chooses, and only
+/// while no other has looked at its keys.
 void ModifyBatches::ask_nearest(Batch& batch, std::span<const NodeId> owners) {
   const CoordinatedOp* first = parts_.requests.find(batch.requests.front());
   const NodeId node =
       first != nullptr && first->origin.passed_on() ? first->origin.passer : last_asked_;
-  if (contains(owners, node) && core_.is_up(node) && !core_.silent.contains(node)) {
+  if (owners.front() == core_.self && contains(owners, node) && core_.is_up(node) &&
+      !core_.silent.contains(node)) {
     batch.asked.push_back({node, Batch::Asked::Status::kWaiting});
     ask(batch, node);
   }
@@ -220,7 +231,8 @@ void ModifyBatches::ask_enough(Batch& batch, Now now) {
   };
   const auto owners = core_.owners(partition);
   const size_t needed = std::max(batch.quorum.modify_read, batch.quorum.read.primary);
-  if (core_.config.looks_go_nearest && batch.asked.empty() && batch.seen.size() < needed) {
+  if (core_.config.looks_go_nearest && now.mono_us >= met_until_us_ && batch.asked.empty() &&
+      batch.seen.size() < needed) {
     ask_nearest(batch, owners);
   }
   while (may_count(batch.seen, [&](NodeId node) { return contains(owners, node); }) < needed &&

@@ -119,9 +119,9 @@ class MemoryUsage final : public Stages {
   }
 
   void fetch(Call& call) {
-    Operation whole = operation(call, OpKind::kRead, 2);
-    whole.flags = op_flag::kWantState;
-    ask_one(call, whole, [](Call& answered, std::vector<Outcome>& outcomes) {
+    Operation all = operation(call, OpKind::kRead, 2);
+    all.flags = op_flag::kWantState;
+    ask_one(call, all, [](Call& answered, std::vector<Outcome>& outcomes) {
       tell_memory(answered, outcomes.front());
     });
   }

@@ -24,8 +24,8 @@ bool is_same(const Replicate& a, const Replicate& b) {
 }  // namespace
 
 bool ShardDriver::receive_large(NodeId from, const Frame& frame,
-                                const boost::intrusive_ptr<ByteBlock>& whole) {
-  large_records_.add(Value::shared(whole, frame.payload));
+                                const boost::intrusive_ptr<ByteBlock>& assembled) {
+  large_records_.add(Value::shared(assembled, frame.payload));
   if (frame.header.message_count != 1) {
     return receive_frame(from, frame);
   }
@@ -39,7 +39,7 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
     Operation operation = *passed->operation;
     const std::string key(operation.key.key);
     operation.key.key = key;
-    operation.value = Value::with_room(whole, operation.value.bytes());
+    operation.value = Value::with_room(assembled, operation.value.bytes());
     PassOn request = *passed;
     request.operation = &operation;
     receive(from, request);

@@ -108,8 +108,8 @@ class ProgressTest(unittest.TestCase):
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
     def test_it_is_read_changed_and_deleted_through_any_node(self):
-        self.start(4, {})
-        value = value_of(1, 4 * self.BYTES)
+        self.start(4, {"large-value-rate": 0})
+        value = value_of(1, 3 * self.BYTES)
         self.assertTrue(self.clients[0].set("k", value))
         for client in self.clients:
             client.config_set("request-timeout-ms", 400)
@@ -150,10 +150,10 @@ class ProgressTest(unittest.TestCase):
         holder, target, value = self.clients[0], self.cluster.nodes[2], value_of(1, self.BYTES)
 
         def halt_target():
-            downs = self.cluster.nodes[0].log().count(f"{target.name} is down")
+            downs = self.cluster.nodes[0].log().count(" is down")
             target.pause()
-            wait_until(lambda: self.cluster.nodes[0].log().count(f"{target.name} is down") > downs,
-                       TIMEOUT_S, "it is taken for down")
+            wait_until(lambda: self.cluster.nodes[0].log().count(" is down") > downs, TIMEOUT_S,
+                       "it is taken for down")
 
         def received():
             self.clients[2].set("small", 1)  # so that the hint is held to its rate

@@ -378,7 +378,7 @@ TEST_F(SplitRecordsTest, FreesSpaceWhereThereIsNone) {
   auto opened = SplitRecords::open(
       plugins::memory::open_memory_engine({.settings = {{"memory-bytes-max", "400000"}}}).engine);
   records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
-  put("k", many(2500));
+  put("k", many(3000));
   std::string record;
   encode_record(key("text"), state_of(std::string(200'000, 'x'), 5), &record);
   EXPECT_FALSE(records_->put(stored("text"), record, plugins::Durability::kNone).ok());
