@@ -16,15 +16,16 @@ class LargeWork {
  public:
   /// That often.
   static constexpr uint64_t kTellUs = 50'000;
-  /// In place of a node that waits: the id is a key's hash then.
+  /// In place of a node that waits, where the key alone is told of.
   static constexpr NodeId kAnybody = 0;
   static constexpr uint64_t kSlowestBytesPerS = 4 << 20;
 
   bool empty() const { return works_.empty(); }
   /// `waits`: who goes by `id`. One that is there begins anew.
-  void begin(NodeId waits, MessageId id, size_t bytes, uint64_t now_us) {
+  /// `key_hash`: of a record that any node may wait for; 0: none does.
+  void begin(NodeId waits, MessageId id, size_t bytes, uint64_t now_us, uint64_t key_hash = 0) {
     end(waits, id);
-    works_.push_back({waits, id, bytes, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
+    works_.push_back({waits, id, key_hash, bytes, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
   }
   void end(NodeId waits, MessageId id) {
     std::erase_if(works_, [&](const Work& work) { return work.waits == waits && work.id == id; });
@@ -47,11 +48,11 @@ class LargeWork {
     std::erase_if(works_, [now_us](const Work& work) { return work.until_us < now_us; });
   }
 
-  /// Calls `tell(waits, id)` for each.
+  /// Calls `tell(waits, id, key_hash)` for each.
   template <typename Tell>
   void tell(const Tell& tell) {
     for (const Work& work : works_) {
-      tell(work.waits, work.id);
+      tell(work.waits, work.id, work.key_hash);
     }
   }
 
@@ -59,6 +60,7 @@ class LargeWork {
   struct Work {
     NodeId waits = 0;
     MessageId id = 0;
+    uint64_t key_hash = 0;
     size_t bytes = 0;
     uint64_t until_us = 0;
   };

@@ -184,7 +184,7 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
   if (!has_room_for(bytes)) {
     return StoreStatus::kFailed;
   }
-  return note_large_store(store_.store_unencoded(key, state, durability, token), token, bytes);
+  return note_large_store(key, store_.store_unencoded(key, state, durability, token), token, bytes);
 }
 
 StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change,
@@ -196,7 +196,7 @@ StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change
     return status;
   }
   std::string().swap(change_);
-  return note_large_store(status, token, size);
+  return note_large_store(key, status, token, size);
 }
 
 bool ShardDriver::is_storing(const KeyRef& key) {

@@ -158,7 +158,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
                           StoreToken token);
   void finish_frame(PeerOutput& output);
   void note_large(NodeId from, const Message& message);
-  StoreStatus note_large_store(StoreStatus status, StoreToken token, size_t bytes);
+  StoreStatus note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
+                               size_t bytes);
   void deliver_large(NodeId to, LargeFrame frame);
   void send_gathered(NodeId to);
   [[nodiscard]] bool send_large(NodeId to, const Message& message);

@@ -70,14 +70,15 @@ void ShardDriver::take_up(const Value& kept) {
   if (!has_room_for(record.size())) {
     return StoreStatus::kFailed;
   }
-  return note_large_store(store_.store_owned(key, share(record), durability, token), token,
+  return note_large_store(key, store_.store_owned(key, share(record), durability, token), token,
                           record.size());
 }
 
-StoreStatus ShardDriver::note_large_store(StoreStatus status, StoreToken token, size_t bytes) {
+StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
+                                          size_t bytes) {
   if (status == StoreStatus::kPending) {
     outlet_.note_moved(token);
-    large_work_.begin(self_, token, bytes, outlet_.now().mono_us);
+    large_work_.begin(self_, token, bytes, outlet_.now().mono_us, key.hash);
   }
   return status;
 }
@@ -148,7 +149,7 @@ bool ShardDriver::has_room_for(size_t bytes) {
 void ShardDriver::run_aside(Aside&& work) {
   const auto record = std::make_shared<Value>();
   const uint64_t key_hash = work.key_hash;
-  large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us);
+  large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us, key_hash);
   outlet_.key_moves(key_hash);
   outlet_.run_aside(
       [record, key_hash, compute = std::move(work.compute)] {

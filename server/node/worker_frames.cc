@@ -45,12 +45,11 @@ void Worker::tell_large_work() {
   if (driver_->is_disk_awaited()) {
     shared_.large_pace.hurry_disk(now_us);
   }
-  driver_->large_work().tell([this, now_us](NodeId waits, MessageId id) {
-    if (waits == LargeWork::kAnybody) {
-      control_.key_moves(id);
-    } else if (waits == view_->self) {
+  driver_->large_work().tell([this, now_us](NodeId waits, MessageId id, uint64_t key_hash) {
+    control_.key_moves(key_hash);
+    if (waits == view_->self) {
       shared_.transfers.moved(id, now_us);
-    } else {
+    } else if (waits != LargeWork::kAnybody) {
       workers_.front()->post_errand(
           [&control = control_, waits, id] { control.tell_still_at_it(waits, id); });
     }

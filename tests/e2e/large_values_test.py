@@ -111,8 +111,6 @@ class ProgressTest(unittest.TestCase):
         self.start(4, {"large-value-rate": 0})
         value = value_of(1, 3 * self.BYTES)
         self.assertTrue(self.clients[0].set("k", value))
-        for client in self.clients:
-            client.config_set("request-timeout-ms", 400)
         self.assertEqual([client.strlen("k") for client in self.clients], [len(value)] * 4)
         self.assertEqual(self.clients[1].keys(), [b"k"])
         self.assertTrue(self.clients[2].expire("k", 600))

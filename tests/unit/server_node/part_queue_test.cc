@@ -182,7 +182,7 @@ TEST(LargeWorkTest, IsToldUntilItEndsOrTakesTooLong) {
   const auto told = [&work](uint64_t now_us) {
     std::vector<std::pair<NodeId, MessageId>> all;
     work.expire(now_us);
-    work.tell([&all](NodeId waits, MessageId id) { all.emplace_back(waits, id); });
+    work.tell([&all](NodeId waits, MessageId id, uint64_t) { all.emplace_back(waits, id); });
     return all;
   };
   using Told = std::vector<std::pair<NodeId, MessageId>>;
