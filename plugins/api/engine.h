@@ -174,6 +174,9 @@ class Engine {
   virtual Status close() { return Status(); }
 };
 
+// See OpenOptions::keep_value.
+using KeepValue = std::function<std::shared_ptr<const void>(std::string_view value)>;
+
 // See OpenOptions::on_progress.
 struct Progress {
   std::string_view key;
@@ -195,6 +198,9 @@ struct OpenOptions {
   // Called on the caller's thread, between the pieces in which a value of many megabytes is read or
   // written; it may take its time. May be empty. Not for plugins.
   std::function<void(const Progress&)> on_progress = {};
+  // For an engine that holds values in memory: keeps the bytes of one that is being put where they
+  // are, in place of a copy. Null: they have to be copied. May be empty. Not for plugins.
+  KeepValue keep_value = {};
 };
 
 // `engine` is set exactly when `status` is ok.

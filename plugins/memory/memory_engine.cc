@@ -21,10 +21,14 @@ namespace {
 
 // With many more, the first loaded lines would be gone before their turn comes.
 constexpr std::size_t kPrefetchAhead = 16;
+constexpr std::uint64_t kOverheadBytesPerRecord = 40;
+// From here on the host is asked to keep a value.
+constexpr std::size_t kKeptBytesMin = std::size_t{1} << 20;
 
 class MemoryEngine : public Engine {
  public:
-  explicit MemoryEngine(std::uint64_t memory_bytes_max) : memory_bytes_max_(memory_bytes_max) {}
+  MemoryEngine(std::uint64_t memory_bytes_max, KeepValue keep_value)
+      : memory_bytes_max_(memory_bytes_max), keep_value_(std::move(keep_value)) {}
 
   Capabilities capabilities() const override { return kCapabilities; }
 
@@ -63,8 +67,7 @@ class MemoryEngine : public Engine {
       return Status(StatusCode::kInvalidArgument, "malformed batch: an empty or oversized key");
     }
     if (memory_bytes_max_ != 0 && grows_too_large(batch)) {
-      return Status(StatusCode::kNoSpace,
-                    "memory-bytes-max of " + std::to_string(memory_bytes_max_) + " reached");
+      return limit_reached();
     }
     for (std::size_t i = 0; i < batch.size(); ++i) {
       if (i % kPrefetchAhead == 0 && batch.size() > 1) {
@@ -81,8 +84,11 @@ class MemoryEngine : public Engine {
   }
 
   Status put(std::string_view key, std::string_view value, Durability durability) override {
-    if (durability == Durability::kGroup || key.empty() || memory_bytes_max_ != 0) {
+    if (durability == Durability::kGroup || key.empty()) {
       return Engine::put(key, value, durability);
+    }
+    if (memory_bytes_max_ != 0 && lacks_room_for(bytes_of_put(key, value))) {
+      return limit_reached();
     }
     return put_record(key, value) ? Status() : out_of_memory();
   }
@@ -121,6 +127,21 @@ class MemoryEngine : public Engine {
     return Status(StatusCode::kNoSpace, "the memory engine is out of memory");
   }
 
+  Status limit_reached() const {
+    return Status(StatusCode::kNoSpace,
+                  "memory-bytes-max of " + std::to_string(memory_bytes_max_) + " reached");
+  }
+
+  Record make_record(std::string_view key, std::string_view value) {
+    return value.size() < kKeptBytesMin ? index_.records().make(key, value)
+                                        : make_large_record(key, value);
+  }
+  [[gnu::noinline]] Record make_large_record(std::string_view key, std::string_view value) {
+    std::shared_ptr<const void> owner = keep_value_ ? keep_value_(value) : nullptr;
+    return owner != nullptr ? index_.records().make(key, value, std::move(owner))
+                            : index_.records().make(key, value);
+  }
+
   void prefetch_operations(const WriteBatch& batch, std::size_t from) const {
     std::array<std::string_view, kPrefetchAhead> keys;
     const std::size_t count = std::min(kPrefetchAhead, batch.size() - from);
@@ -136,8 +157,8 @@ class MemoryEngine : public Engine {
     if (position.found) {
       const Record old = index_.at(position);
       const std::size_t old_value_bytes = view_record(old).value.size();
-      if (!overwrite_in_place(old, value)) {
-        const Record fresh = index_.records().make(key, value);
+      if (value.size() >= kKeptBytesMin || !overwrite_in_place(old, value)) {
+        const Record fresh = make_record(key, value);
         if (fresh == nullptr) {
           return false;
         }
@@ -146,7 +167,7 @@ class MemoryEngine : public Engine {
       data_bytes_ += value.size() - old_value_bytes;
       return true;
     }
-    const Record fresh = index_.records().make(key, value);
+    const Record fresh = make_record(key, value);
     if (fresh == nullptr) {
       return false;
     }
@@ -174,13 +195,18 @@ class MemoryEngine : public Engine {
   // Deletes always go through, so that a full engine can be emptied. The index is estimated, as
   // counting it would cost a walk over its chunks.
   bool grows_too_large(const WriteBatch& batch) const {
-    constexpr std::uint64_t kOverheadBytesPerRecord = 40;
     std::uint64_t put_bytes = 0;
     for (const WriteBatch::Operation operation : batch) {
       if (operation.kind == WriteBatch::Kind::kPut) {
-        put_bytes += operation.key.size() + operation.value.size() + kOverheadBytesPerRecord;
+        put_bytes += bytes_of_put(operation.key, operation.value);
       }
     }
+    return lacks_room_for(put_bytes);
+  }
+  static std::uint64_t bytes_of_put(std::string_view key, std::string_view value) {
+    return key.size() + value.size() + kOverheadBytesPerRecord;
+  }
+  bool lacks_room_for(std::uint64_t put_bytes) const {
     const std::uint64_t held =
         index_.records().block_bytes() + index_.size() * kOverheadBytesPerRecord / 2;
     return put_bytes != 0 && held + put_bytes > memory_bytes_max_;
@@ -188,6 +214,7 @@ class MemoryEngine : public Engine {
 
   OrderedIndex index_;
   const std::uint64_t memory_bytes_max_;
+  const KeepValue keep_value_;
   std::uint64_t data_bytes_ = 0;
 };
 
@@ -201,7 +228,7 @@ OpenedEngine open_memory_engine(const OpenOptions& options) {
   if (!status.ok()) {
     return {std::move(status), nullptr};
   }
-  return {Status(), std::make_unique<MemoryEngine>(memory_bytes_max)};
+  return {Status(), std::make_unique<MemoryEngine>(memory_bytes_max, options.keep_value)};
 }
 
 EngineFactory memory_engine_factory() {

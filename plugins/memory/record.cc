@@ -3,6 +3,8 @@
 #include <malloc.h>
 
 #include <cstdlib>
+#include <new>
+#include <utility>
 
 namespace kindred::plugins::memory {
 namespace {
@@ -19,11 +21,12 @@ std::size_t full_block(std::size_t bytes) {
 }
 
 std::size_t bytes_before_value(const char* record) {
-  return static_cast<std::size_t>(view_record(record).value.data() - record);
+  return static_cast<std::size_t>(view_fields(record).value.data() - record);
 }
 
 std::size_t bytes_of(const char* record) {
-  return bytes_before_value(record) + view_record(record).value.size();
+  const std::size_t value_size = view_fields(record).value.size();
+  return bytes_before_value(record) + (value_size == kKeptMark ? sizeof(KeptValue) : value_size);
 }
 
 // The allocator's own word included.
@@ -63,7 +66,29 @@ Record Records::make(std::string_view key, std::string_view value) {
   return record;
 }
 
+Record Records::make(std::string_view key, std::string_view value,
+                     std::shared_ptr<const void> owner) {
+  const KeptValue kept{value.data(), value.size(),
+                       new (std::nothrow) std::shared_ptr<const void>(std::move(owner))};
+  const Record record = kept.owner == nullptr
+                            ? nullptr
+                            : make(key, {reinterpret_cast<const char*>(&kept), sizeof kept});
+  if (record == nullptr) {
+    delete kept.owner;
+    return nullptr;
+  }
+  std::memcpy(record + bytes_before_value(record) - key.size() - sizeof kKeptMark, &kKeptMark,
+              sizeof kKeptMark);
+  large_bytes_ += kept.size;
+  return record;
+}
+
 void Records::free(Record record) {
+  if (const RecordView fields = view_fields(record); fields.value.size() == kKeptMark) {
+    const KeptValue kept = kept_value(fields);
+    large_bytes_ -= kept.size;
+    delete kept.owner;
+  }
   if (const std::size_t bytes = bytes_of(record); is_small(bytes)) {
     small_bytes_ -= BlockPool::block_bytes(bytes);
     small_.give_back(record);
@@ -75,7 +100,10 @@ void Records::free(Record record) {
 
 // A record's size tells where its block is from, and of a small one how large that is.
 bool overwrite_in_place(Record record, std::string_view value) {
-  const RecordView old = view_record(record);
+  const RecordView old = view_fields(record);
+  if (old.value.size() == kKeptMark) [[unlikely]] {
+    return false;
+  }
   const std::size_t value_at = bytes_before_value(record);
   const std::size_t before = value_at + old.value.size();
   const std::size_t after = value_at + value.size();

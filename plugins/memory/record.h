@@ -2,12 +2,14 @@
 //
 //   u8 key size, or 255 and u32 key size | u32 value size | key | value
 //
-// Five bytes of header for the usual key; sizes are in the machine's byte order.
+// Five bytes of header for the usual key; sizes are in the machine's byte order. Of a large
+// value that stays where the host has it, a KeptValue stands in its place.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <memory>
 #include <string_view>
 
 #include "plugins/memory/block_pool.h"
@@ -20,12 +22,21 @@ using Record = char*;
 inline constexpr std::size_t kShortKeyBytesMax = 254;
 inline constexpr unsigned char kLongKeyMark = 255;
 
+// As a value's size: a KeptValue follows the key.
+inline constexpr std::uint32_t kKeptMark = UINT32_MAX;
+struct KeptValue {
+  const char* data;
+  std::size_t size;
+  std::shared_ptr<const void>* owner;  // the record's
+};
+
 struct RecordView {
   std::string_view key;
   std::string_view value;
 };
 
-inline RecordView view_record(const char* record) {
+// The value as it lies in the record; kKeptMark long where it is kept elsewhere.
+inline RecordView view_fields(const char* record) {
   const auto short_size = static_cast<unsigned char>(record[0]);
   std::uint32_t key_size = short_size;
   const char* cursor = record + 1;
@@ -39,8 +50,23 @@ inline RecordView view_record(const char* record) {
   return {{cursor, key_size}, {cursor + key_size, value_size}};
 }
 
+inline KeptValue kept_value(const RecordView& fields) {
+  KeptValue kept{};
+  std::memcpy(&kept, fields.value.data(), sizeof kept);
+  return kept;
+}
+
+inline RecordView view_record(const char* record) {
+  const RecordView fields = view_fields(record);
+  if (fields.value.size() != kKeptMark) [[likely]] {
+    return fields;
+  }
+  const KeptValue kept = kept_value(fields);
+  return {fields.key, {kept.data, kept.size}};
+}
+
 inline std::string_view record_key(const char* record) {
-  return view_record(record).key;
+  return view_fields(record).key;
 }
 
 // True when the new value fits into the block and leaves little of it unused; `value` may be the
@@ -52,6 +78,8 @@ class Records {
  public:
   // Null when memory is out.
   Record make(std::string_view key, std::string_view value);
+  // The same without a copy of the value, which `owner` keeps.
+  Record make(std::string_view key, std::string_view value, std::shared_ptr<const void> owner);
   void free(Record record);
 
   std::size_t mapped_bytes() const { return small_.memory_bytes(); }

@@ -2,7 +2,6 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
-#include "protocol/record/hash_stream.h"
 
 namespace kindred {
 
@@ -24,10 +23,6 @@ uint64_t header_check(const char* frame) {
   return hash64({frame + kSummedFrom, kHeaderCheckAt - kSummedFrom}) | kIsCheck;
 }
 
-}  // namespace
-
-namespace {
-
 void store_header(const FrameHeader& header, char* frame) {
   char* at = store_le(frame + kSummedFrom, kFrameVersion);
   at = store_le(at, static_cast<uint8_t>(header.kind));
@@ -48,15 +43,13 @@ void seal_frame(const FrameHeader& header, char* frame) {
   store_le(frame + kChecksumAt, hash64({frame + kSummedFrom, summed}));
 }
 
-void seal_frame(const FrameHeader& header, char* frame, std::string_view rest,
-                std::string_view end) {
+void store_frame_header(const FrameHeader& header, char* frame) {
   store_header(header, frame);
-  const size_t here = kFrameHeaderBytes + header.payload_bytes - rest.size() - end.size();
-  HashStream hash;
-  hash.add({frame + kSummedFrom, here - kSummedFrom});
-  hash.add(rest);
-  hash.add(end);
-  store_le(frame + kChecksumAt, hash.value());
+  store_frame_checksum(0, frame);
+}
+
+void store_frame_checksum(uint64_t checksum, char* frame) {
+  store_le(frame + kChecksumAt, checksum);
 }
 
 void encode_frame(FrameKind kind, const FrameOrigin& origin, std::string_view payload,

@@ -55,9 +55,9 @@ struct Frame {
 /// Writes the header of a frame to `frame`, its first byte; the payload stands behind it already.
 /// `header.payload_bytes` says how long that is.
 void seal_frame(const FrameHeader& header, char* frame);
-/// The same where the payload goes on with `rest` and `end`, which payload_bytes counts too.
-void seal_frame(const FrameHeader& header, char* frame, std::string_view rest,
-                std::string_view end);
+/// The same in two steps, for a frame in pieces. The checksum is hash64() from kFrameSummedFrom on.
+void store_frame_header(const FrameHeader& header, char* frame);
+void store_frame_checksum(uint64_t checksum, char* frame);
 
 /// Replaces `out` by a frame around an opaque payload of at most kFramePayloadBytesMax bytes.
 void encode_frame(FrameKind kind, const FrameOrigin& origin, std::string_view payload,

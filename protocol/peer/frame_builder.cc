@@ -61,16 +61,6 @@ std::string_view FrameBuilder::finish(const FrameOrigin& origin) {
   return {buffer_.get(), size_};
 }
 
-LargeFrame FrameBuilder::finish_shared(const FrameOrigin& origin) {
-  LargeFrame frame;
-  frame.begin = finish(origin);
-  frame.id = first_message_id(frame.begin);
-  frame.owner = std::shared_ptr<const char[]>(std::move(buffer_));
-  capacity_ = 0;
-  clear();
-  return frame;
-}
-
 [[gnu::noinline]] void FrameBuilder::clear() {
   if (capacity_ > kRetainedBytes) {
     buffer_.reset();

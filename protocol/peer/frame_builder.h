@@ -34,9 +34,6 @@ class FrameBuilder {
   /// clear() or move.
   [[nodiscard]] std::string_view finish(const FrameOrigin& origin);
 
-  /// The same for a frame that peers and threads are to share. The builder is empty then.
-  [[nodiscard]] LargeFrame finish_shared(const FrameOrigin& origin);
-
   /// Drops what was gathered; gives back memory beyond kRetainedBytes.
   void clear();
   static constexpr size_t kRetainedBytes = size_t{1} << 20;

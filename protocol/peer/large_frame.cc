@@ -6,96 +6,26 @@
 
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/bytes.h"
-#include "protocol/record/record.h"
+#include "protocol/record/left_out.h"
 
 namespace kindred {
 
-namespace {
-
-/// A frame's bytes up to the end of the message, with room for its header.
-std::string unsealed(const Message& message) {
-  std::string bytes(kFrameHeaderBytes + message_bytes_max(message), '\0');
-  const char* const end = store_message(bytes.data() + kFrameHeaderBytes, message);
-  bytes.resize(static_cast<size_t>(end - bytes.data()));
+size_t LargeFrame::size() const {
+  size_t bytes = begin.size();
+  for (const Value& piece : rest) {
+    bytes += piece.size();
+  }
   return bytes;
 }
 
-// The load comes last in these, and its length is told nowhere.
-
-template <typename WithRecord>
-std::string before_record(WithRecord message) {
-  message.record = {};
-  return unsealed(message);
-}
-
-std::string before_value(PassOn message) {
-  Operation bare = *message.operation;
-  bare.value = Value();
-  message.operation = &bare;
-  return unsealed(message);
-}
-
-// Here its length stands before it.
-
-std::string with_last_length(std::string bytes, size_t load_bytes) {
-  bytes.pop_back();
-  char length[kVarintBytesMax];
-  bytes.append(length, store_varint(length, load_bytes));
-  return bytes;
-}
-
-template <typename WithEntries>
-std::string before_last_record(WithEntries message, size_t load_bytes) {
-  std::vector<RangeEntry> entries(message.entries.begin(), message.entries.end());
-  entries.back().record = {};
-  message.entries = entries;
-  return with_last_length(unsealed(message), load_bytes);
-}
-
-std::string before_held_record(LookReply message, size_t load_bytes) {
-  std::vector<LookReply::Held> held(message.held.begin(), message.held.end());
-  held.back().record = {};
-  message.held = held;
-  return with_last_length(unsealed(message), load_bytes);
-}
-
-// Here it ends a state, whose length stands before that; then comes the number of reports.
-constexpr std::string_view kNoReports("\0", 1);
-std::string before_last_sibling(PassOnReply message, size_t load_bytes) {
-  Outcome bare = *message.outcome;
-  bare.state.siblings.back().value = Value();
-  message.outcome = &bare;
-  std::string bytes = unsealed(message);
-  bytes.resize(bytes.size() - kNoReports.size());
-  const size_t state_bytes = record_head(bare.state).size();
-  store_le(bytes.data() + bytes.size() - state_bytes - sizeof(uint32_t),
-           static_cast<uint32_t>(state_bytes + load_bytes));
-  return bytes;
-}
-
-std::string before_load(const Message& message, size_t load_bytes) {
-  if (const auto* write = std::get_if<Replicate>(&message)) {
-    return before_record(*write);
+std::string_view LargeFrame::from(size_t at) const {
+  std::string_view piece = begin;
+  for (auto next = rest.begin(); at >= piece.size() && next != rest.end(); ++next) {
+    at -= piece.size();
+    piece = next->bytes();
   }
-  if (const auto* reply = std::get_if<FetchReply>(&message)) {
-    return before_record(*reply);
-  }
-  if (const auto* request = std::get_if<PassOn>(&message)) {
-    return before_value(*request);
-  }
-  if (const auto* page = std::get_if<FetchRangeReply>(&message)) {
-    return before_last_record(*page, load_bytes);
-  }
-  if (const auto* write = std::get_if<LookedWrite>(&message)) {
-    return before_last_record(*write, load_bytes);
-  }
-  if (const auto* reply = std::get_if<LookReply>(&message)) {
-    return before_held_record(*reply, load_bytes);
-  }
-  return before_last_sibling(std::get<PassOnReply>(message), load_bytes);
+  return piece.substr(at);
 }
-
-}  // namespace
 
 void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
                        std::string* out) {
@@ -113,48 +43,53 @@ bool decode_parts_mark(std::string_view payload, PartsMark* mark) {
   return reader.complete();
 }
 
-Value load_of(const Message& message) {
-  if (const auto* write = std::get_if<Replicate>(&message)) {
-    return Value::borrowed(write->record);
+LargeFrame large_frame_of(const Value& frame) {
+  const std::string_view bytes = frame.bytes();
+  LargeFrame made{std::string(bytes.substr(0, kPartBytes)), {}, first_message_id(bytes)};
+  if (bytes.size() > kPartBytes) {
+    made.rest.push_back(frame.slice(bytes.substr(kPartBytes)));
   }
-  if (const auto* reply = std::get_if<FetchReply>(&message); reply && reply->has_record) {
-    return Value::borrowed(reply->record);
-  }
-  if (const auto* request = std::get_if<PassOn>(&message); request && request->operation) {
-    return request->operation->value;
-  }
-  if (const auto* page = std::get_if<FetchRangeReply>(&message); page && !page->entries.empty()) {
-    return Value::borrowed(page->entries.back().record);
-  }
-  if (const auto* write = std::get_if<LookedWrite>(&message);
-      write && !write->entries.empty() && write->follows.empty() && write->bases.empty()) {
-    return Value::borrowed(write->entries.back().record);
-  }
-  if (const auto* reply = std::get_if<LookReply>(&message);
-      reply && !reply->held.empty() && !reply->held.back().is_same) {
-    return Value::borrowed(reply->held.back().record);
-  }
-  const auto* reply = std::get_if<PassOnReply>(&message);
-  const bool ends_with_value = reply != nullptr && reply->status == PassOnStatus::kDone &&
-                               reply->outcome != nullptr && reply->outcome->replicas.empty() &&
-                               !record_head(reply->outcome->state).empty();
-  return ends_with_value ? reply->outcome->state.siblings.back().value : Value();
+  return made;
 }
 
-LargeFrame large_frame_of(const Message& message, Value load, const FrameOrigin& origin) {
-  std::string bytes = before_load(message, load.size());
-  const std::string_view end = std::holds_alternative<PassOnReply>(message) ? kNoReports : "";
+LargeFrame large_frame_of(FrameKind kind, const FrameOrigin& origin, std::string_view begin,
+                          const Value& rest) {
+  FrameHeader header;
+  header.kind = kind;
+  header.origin = origin;
+  header.payload_bytes = static_cast<uint32_t>(begin.size() + rest.size());
+  LargeFrame frame{std::string(kFrameHeaderBytes, '\0'), {Value::copied(begin), rest}};
+  store_frame_header(header, frame.begin.data());
+  return frame;
+}
+
+// The places that are left out are never touched, so they take no memory.
+LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
+  const auto block =
+      ByteBlock::make(static_cast<uint32_t>(kFrameHeaderBytes + message_bytes_max(message)));
+  char* const begin = block->data();
+  const LeftOut left_out;
+  const char* const end = store_message(begin + kFrameHeaderBytes, message);
   FrameHeader header;
   header.kind = FrameKind::kData;
   header.origin = origin;
-  header.payload_bytes =
-      static_cast<uint32_t>(bytes.size() - kFrameHeaderBytes + load.size() + end.size());
+  header.payload_bytes = static_cast<uint32_t>(end - begin - kFrameHeaderBytes);
   header.message_count = 1;
-  store_le(bytes.data() + kFrameHeaderBytes + kMessageLengthAt,
-           static_cast<uint32_t>(header.payload_bytes - kMessageHeaderBytes));
-  seal_frame(header, bytes.data(), load.bytes(), end);
-  const auto owner = std::make_shared<const std::string>(std::move(bytes));
-  return {owner, *owner, std::move(load), end, first_message_id(*owner)};
+  store_frame_header(header, begin);
+
+  const std::vector<LeftOut::Gap>& gaps = left_out.gaps();
+  const auto written_before = [&](size_t gap, const char* from) {
+    return Value::shared(block, {from, gap < gaps.size() ? gaps[gap].at : end});
+  };
+  LargeFrame frame = large_frame_of(written_before(0, begin));
+  for (size_t i = 0; i < gaps.size(); ++i) {
+    frame.rest.push_back(gaps[i].bytes);
+    if (Value behind = written_before(i + 1, gaps[i].at + gaps[i].bytes.size());
+        behind.size() != 0) {
+      frame.rest.push_back(std::move(behind));
+    }
+  }
+  return frame;
 }
 
 // Every message that can be large begins with its id.

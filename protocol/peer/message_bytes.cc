@@ -5,6 +5,7 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
+#include "protocol/record/left_out.h"
 #include "protocol/record/state_bytes.h"
 
 namespace kindred {
@@ -36,6 +37,10 @@ char* store_sized(char* to, std::string_view bytes) {
   return store_bytes(store_varint(to, bytes.size()), bytes);
 }
 
+char* store_sized_load(char* to, std::string_view bytes) {
+  return store_load(store_varint(to, bytes.size()), bytes);
+}
+
 // A state after its length: four bytes that are filled in when the state stands.
 char* store_sized_state(char* to, const State& state) {
   char* const begin = to + sizeof(uint32_t);
@@ -61,7 +66,7 @@ char* store_entries(char* to, std::span<const RangeEntry> entries) {
   to = store_varint(to, entries.size());
   for (const RangeEntry& entry : entries) {
     to = store_sized(to, entry.key.key);
-    to = store_sized(to, entry.record);
+    to = store_sized_load(to, entry.record);
   }
   return to;
 }
@@ -86,7 +91,7 @@ char* store_body(char* to, const Replicate& message) {
     to = store_le(to, message.key.hint_for);
   }
   to = store_sized(to, message.key.key);
-  return store_bytes(to, message.record);
+  return store_load(to, message.record);
 }
 
 constexpr MessageKind kind_of(const ReplicateAck&) {
@@ -133,7 +138,7 @@ char* store_body(char* to, const FetchReply& message) {
   to = store_enum(to, message.status);
   to = store_bool(to, message.has_record);
   to = store_le(to, message.digest);
-  return message.has_record ? store_bytes(to, message.record) : to;
+  return message.has_record ? store_load(to, message.record) : to;
 }
 
 constexpr MessageKind kind_of(const Look&) {
@@ -178,7 +183,7 @@ char* store_body(char* to, const LookReply& message) {
   to = store_varint(to, message.held.size());
   for (const LookReply::Held& held : message.held) {
     to = store_bool(to, held.is_same);
-    to = held.is_same ? to : store_sized(to, held.record);
+    to = held.is_same ? to : store_sized_load(to, held.record);
   }
   return to;
 }
@@ -302,7 +307,7 @@ char* store_body(char* to, const PassOn& message) {
   to = store_le(to, operation.integer);
   to = store_client_context(to, operation.context);
   to = store_sized(to, operation.key.key);
-  return store_bytes(to, operation.value.bytes());
+  return store_load(to, operation.value.bytes());
 }
 
 constexpr MessageKind kind_of(const PassOnReply&) {
@@ -353,7 +358,7 @@ char* store_body(char* to, const PassOnReply& message) {
   to = store_dot(to, outcome.dot);
   to = store_le(to, outcome.epoch);
   to = store_client_context(to, outcome.context);
-  to = store_sized(to, outcome.value.bytes());
+  to = store_sized_load(to, outcome.value.bytes());
   to = store_sized_state(to, outcome.state);
   to = store_varint(to, outcome.replicas.size());
   for (const ReplicaReport& report : outcome.replicas) {
@@ -386,7 +391,7 @@ constexpr MessageKind kind_of(const FetchRangeReply&) {
   return MessageKind::kFetchRangeReply;
 }
 size_t variable_bytes(const FetchRangeReply& message) {
-  return kLengthBytesMax + entries_bytes(message.entries);
+  return kLengthBytesMax + entries_bytes(message.entries) + message.ceilings.size_bytes();
 }
 char* store_body(char* to, const FetchRangeReply& message) {
   to = store_le(to, message.id);
@@ -394,7 +399,11 @@ char* store_body(char* to, const FetchRangeReply& message) {
   to = store_enum(to, message.status);
   to = store_le(to, message.partition);
   to = store_bool(to, message.done);
-  return store_entries(to, message.entries);
+  to = store_entries(to, message.entries);
+  for (const ToldCeiling& ceiling : message.ceilings) {
+    to = store_le(store_le(to, ceiling.key_hash), ceiling.stamp);
+  }
+  return to;
 }
 
 constexpr MessageKind kind_of(const TreeFetch&) {

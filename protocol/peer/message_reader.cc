@@ -338,6 +338,11 @@ bool MessageReader::read_fetch_range_reply(ByteReader& body) {
   message.partition = body.u16();
   message.done = body.boolean();
   message.entries = read_entries(body, kRangeEntriesMax);
+  ceilings_.clear();
+  while (body.ok() && body.remaining() > 0) {
+    ceilings_.push_back({body.u64(), body.u64()});
+  }
+  message.ceilings = ceilings_;
   return body.complete() && is_partition(message.partition);
 }
 

@@ -87,6 +87,7 @@ class MessageReader {
   std::vector<LookReply::Held> held_;
   std::vector<Stamp> follows_;
   std::vector<Basis> bases_;
+  std::vector<ToldCeiling> ceilings_;
   std::vector<NodeId> voters_;
 };
 

@@ -1,7 +1,7 @@
 # xxHash is compiled in (XXH_INLINE_ALL): only its header is needed.
 kindred_library(kindred_record HOT
   SOURCES client_context.cc hash.cc key.cc record.cc state_bytes.cc
-          collection_record.cc dump.cc large_records.cc node_file.cc saved_copy.cc
+          collection_record.cc dump.cc block_tracing.cc large_records.cc node_file.cc saved_copy.cc
   DEPENDS kindred_causal kindred_entropy kindred_keyspace kindred_ring
   APART collection_record.cc)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")

@@ -3,42 +3,44 @@
 #include <algorithm>
 #include <string>
 
+#include "protocol/record/block_tracing.h"
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 
 namespace kindred {
 
-const Value* LargeRecords::holder_of(std::string_view bytes) const {
-  for (const CheckedRecord& checked : checked_) {
-    if (checked.record.contains(bytes)) {
-      return &checked.record;
-    }
-  }
-  const auto found = std::find_if(unchecked_.begin(), unchecked_.end(),
-                                  [bytes](const Value& value) { return value.contains(bytes); });
-  return found == unchecked_.end() ? nullptr : &*found;
+namespace {
+
+/// Records are at hand only where they can be traced.
+[[maybe_unused]] const bool kAreBlocksTraced = (trace_large_blocks(), true);
+
+/// Mostly the very same bytes, or those that the record was made of.
+bool has_same_value(const CheckedRecord& checked, std::string_view in_record,
+                    std::string_view value) {
+  const std::string_view record = checked.record.bytes();
+  const bool is_source = in_record.data() + in_record.size() == record.data() + record.size() &&
+                         value.data() + value.size() == checked.source_end;
+  return in_record.size() == value.size() &&
+         (in_record.data() == value.data() || is_source || in_record == value);
 }
 
-Value LargeRecords::share(std::string_view bytes) const {
-  const Value* holder = bytes.empty() ? nullptr : holder_of(bytes);
-  return holder != nullptr ? holder->slice(bytes) : Value::copied(bytes);
+bool is_record_of(const CheckedRecord& checked, const State& state) {
+  State held;
+  return load_state(checked.record.bytes().substr(kRecordChecksumBytes), &held) &&
+         held.round == state.round && held.floor == state.floor && held.context == state.context &&
+         std::ranges::equal(held.siblings, state.siblings, [&](const Sibling& a, const Sibling& b) {
+           return a.dot == b.dot && a.type == b.type && a.is_register == b.is_register &&
+                  a.expire_at_ms == b.expire_at_ms &&
+                  has_same_value(checked, a.value.bytes(), b.value.bytes());
+         });
 }
 
-// The last value must be the very bytes that end the record, or that these were copied from.
+}  // namespace
+
 std::string_view LargeRecords::find(const KeyRef& key, const State& state) const {
-  const std::string head = record_head(state);
-  if (head.empty()) {
-    return {};
-  }
-  const std::string_view value = state.siblings.back().value.bytes();
-  const char* const end = value.data() + value.size();
   for (const CheckedRecord& checked : checked_) {
-    const std::string_view record = checked.record.bytes();
-    if ((record.data() + record.size() == end || checked.source_end == end) &&
-        checked.key_hash == key.hash &&
-        record.size() == kRecordChecksumBytes + head.size() + value.size() &&
-        record.substr(kRecordChecksumBytes).starts_with(head)) {
-      return record;
+    if (checked.key_hash == key.hash && is_record_of(checked, state)) {
+      return checked.record.bytes();
     }
   }
   return {};
@@ -53,8 +55,8 @@ std::string_view LargeRecords::encode(const KeyRef& key, const State& state) {
 }
 
 bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* state) {
-  const Value* holder = record.size() < kLargeValueBytes ? nullptr : holder_of(record);
-  if (holder == nullptr) {
+  const Value held = Value::traced(record);
+  if (record.empty() || !held.is_owned()) {
     return decode_record(key, record, state);
   }
   const bool is_checked = std::any_of(checked_.begin(), checked_.end(), [&](const auto& checked) {
@@ -65,7 +67,7 @@ bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* sta
     if (!has_right_checksum(key, record)) {
       return false;
     }
-    checked_.push_back({key.hash, holder->slice(record)});
+    checked_.push_back({key.hash, held});
   }
   if (!load_state(record.substr(kRecordChecksumBytes), state)) {
     return false;
@@ -75,13 +77,10 @@ bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* sta
 }
 
 // Not elements: a collection is kept for long, and one of them would keep a full record alive.
-void LargeRecords::share_strings(State* state) const {
+void share_strings(State* state) {
   for (Sibling& sibling : state->siblings) {
-    if (sibling.type != kTypeString || sibling.value.size() < kLargeValueBytes) {
-      continue;
-    }
-    if (const Value* holder = holder_of(sibling.value.bytes()); holder != nullptr) {
-      sibling.value = holder->slice(sibling.value.bytes());
+    if (sibling.type == kTypeString && !sibling.value.is_owned()) {
+      sibling.value = Value::traced(sibling.value.bytes());
     }
   }
 }

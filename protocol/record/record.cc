@@ -66,6 +66,11 @@ std::string record_head(const State& state) {
   return head;
 }
 
+bool can_be_made_in_place(const State& state) {
+  const std::string head = record_head(state);
+  return !head.empty() && state.siblings.back().value.has_room(kRecordChecksumBytes + head.size());
+}
+
 Value encode_large_record(const KeyRef& key, const State& state) {
   if (const std::string head = record_head(state); !head.empty()) {
     char* front = nullptr;
@@ -88,6 +93,9 @@ bool has_right_checksum(const KeyRef& key, std::string_view record) {
 }
 
 Value copy_of_record(std::string_view record) {
+  if (Value held = Value::traced(record); held.fills_its_block()) {
+    return held;
+  }
   const auto block = ByteBlock::make(static_cast<uint32_t>(record.size()));
   return Value::shared(block, {block->data(), store_giving_way(block->data(), record)});
 }

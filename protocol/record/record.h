@@ -22,6 +22,8 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 /// The same for a state with large values, in memory that can be shared. Not for one never written.
 /// Where the last value has room in front (Value::widened()), the record is made around it.
 [[nodiscard]] Value encode_large_record(const KeyRef& key, const State& state);
+/// Whether that is so, as of now.
+[[nodiscard]] bool can_be_made_in_place(const State& state);
 
 /// The bytes of a state's record between the checksum and its last value. Empty where it has no
 /// value, or they would not fit into kHeadRoomBytes.

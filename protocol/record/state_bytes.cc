@@ -7,6 +7,7 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
+#include "protocol/record/left_out.h"
 
 namespace kindred {
 
@@ -298,7 +299,7 @@ char* store_plain_register(char* to, const State& state) {
   *to++ = static_cast<char>(kPlainShape | entries.size());
   to = store_causal_context(to, state.context);
   *to++ = static_cast<char>(kIsRegister | (index << kIndexShift));
-  return store_bytes(to, sibling.value.bytes());
+  return store_load(to, sibling.value.bytes());
 }
 
 }  // namespace
@@ -346,7 +347,7 @@ namespace {
     if (&sibling != &state.siblings.back()) {
       to = store_varint(to, sibling.value.size());
     }
-    to = store_bytes(to, sibling.value.bytes());
+    to = store_load(to, sibling.value.bytes());
   }
   return to;
 }

@@ -1,3 +1,3 @@
 kindred_library(kindred_resp HOT
   SOURCES glob.cc inline_request.cc number.cc parser.cc reply_parser.cc writer.cc
-  DEPENDS Boost::headers)
+  DEPENDS kindred_causal)

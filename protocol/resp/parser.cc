@@ -115,12 +115,6 @@ void RequestParser::forget_apart() {
   apart_handed_out_ = 0;
 }
 
-Value RequestParser::share(std::string_view arg) const {
-  const auto found = std::find_if(apart_.begin(), apart_.end(),
-                                  [arg](const Value& value) { return value.contains(arg); });
-  return found == apart_.end() ? Value::borrowed(arg) : found->slice(arg);
-}
-
 // Whether the tail of the buffer takes all that a long bulk still lacks: it must not be copied for
 // the sake of a few bytes behind it.
 bool RequestParser::holds_rest_of_bulk() const {

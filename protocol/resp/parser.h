@@ -61,9 +61,6 @@ class RequestParser {
   // Parses the next request. After kError or kCloseSilently it answers the same for ever.
   [[nodiscard]] ParseStatus next(Request& request);
 
-  // An argument whose view lives, as a value: owned where it has memory of its own, else borrowed.
-  [[nodiscard]] Value share(std::string_view arg) const;
-
   // "ERR Protocol error: ..." after kError, a reason after kCloseSilently. Lives as long as the
   // parser.
   std::string_view error_text() const { return error_text_; }

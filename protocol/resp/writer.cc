@@ -6,6 +6,8 @@
 
 #include "protocol/resp/number.h"
 
+#include "replication/causal/value.h"
+
 namespace kindred {
 
 namespace {
@@ -72,6 +74,10 @@ void ReplyWriter::integer(int64_t value) {
 }
 
 void ReplyWriter::bulk(std::string_view bytes) {
+  if (bytes.size() >= kLargeValueBytes && large_sender_ != nullptr &&
+      large_sender_->take_bulk(bytes)) [[unlikely]] {
+    return;
+  }
   char* const start = buffer_.prepare(kMaxHeaderBytes + bytes.size() + 2);
   char* out = write_header(start, '$', bytes.size());
   if (!bytes.empty()) {

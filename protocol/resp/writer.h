@@ -49,6 +49,14 @@ class ReplyBuffer {
 
 enum class RespVersion : uint8_t { kResp2 = 2, kResp3 = 3 };
 
+// Sends large bulks itself, from where they lie.
+class LargeBulkSender {
+ public:
+  virtual ~LargeBulkSender() = default;
+  // True: it has called bulk_around() for them. False: they are to be copied.
+  [[nodiscard]] virtual bool take_bulk(std::string_view bytes) = 0;
+};
+
 // Writes replies to the end of one contiguous buffer, so that a pipeline's replies leave in one
 // send. Shapes that RESP2 lacks turn into what Redis sends to its RESP2 clients.
 //
@@ -59,6 +67,9 @@ class ReplyWriter {
 
   RespVersion version() const { return version_; }
   void set_version(RespVersion version) { version_ = version; }
+
+  // It outlives the writer.
+  void set_large_sender(LargeBulkSender* sender) { large_sender_ = sender; }
 
   // The bytes written so far: to be sent, cleared, cut back or swapped for another buffer.
   ReplyBuffer& buffer() { return buffer_; }
@@ -100,6 +111,7 @@ class ReplyWriter {
   void header(char type, size_t value);
 
   ReplyBuffer buffer_;
+  LargeBulkSender* large_sender_ = nullptr;
   RespVersion version_;
 };
 

@@ -37,6 +37,10 @@
   X(counted_in_a_cut, "fallbacks stand in for the owners of a counter")                           \
   X(locked_in_a_cut, "fallbacks stand in for the owners of a lock")                               \
   X(dropped_dot_forgotten, "a told dot that is dropped to make room counts no more")              \
+  X(told_without_ceiling, "a dot far ahead of the clock is told, and a start would forget it")    \
+  X(ceilings_not_taken_over, "a new copy knows nothing of dots far ahead that its sources heard") \
+  X(start_trusts_its_clock, "a start reckons with told dots by a clock that was set back")        \
+  X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")   \
   X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")     \
   X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")        \
   X(step_computes_again, "a write under way is computed again under a move's next step")          \

@@ -100,7 +100,10 @@ void State::own() {
   }
   // Elements of a collection share one block: they come and go together.
   size_t bytes = 0;
-  for (const Sibling& sibling : siblings) {
+  for (Sibling& sibling : siblings) {
+    if (sibling.value.size() >= kLargeValueBytes) [[unlikely]] {
+      sibling.value.own();
+    }
     bytes += sibling.value.is_owned() ? 0 : sibling.value.size();
   }
   if (bytes == 0) {

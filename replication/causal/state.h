@@ -152,4 +152,13 @@ bool prune(State& state, std::span<const ActorId> in_use);
 /// when nothing in the state is newer. True if it changed the state.
 bool apply_flush(State& state, Stamp flush_stamp);
 
+/// Of all its siblings.
+inline size_t value_bytes(const State& state) {
+  size_t bytes = 0;
+  for (const Sibling& sibling : state.siblings) {
+    bytes += sibling.value.size();
+  }
+  return bytes;
+}
+
 }  // namespace kindred

@@ -16,17 +16,21 @@ namespace kindred {
 
 /// From here on a value is worth not being copied (docs/design/large-values.md).
 inline constexpr size_t kLargeValueBytes = size_t{256} << 10;
+/// From here on a copy would hold others up, so another thread makes it.
+inline constexpr size_t kAsideBytesMin = size_t{4} << 20;
 /// What is kept free in front of a large value as it arrives, for the head of its record.
 inline constexpr size_t kHeadRoomBytes = 1024;
 
 /// A reference-counted block of bytes. The count is atomic, so a block may be released on another
 /// thread than the one that made it; the bytes themselves are written once, before others read
-/// them.
+/// them. So a view of a large one can be traced back to it and kept, in place of a copy.
 class ByteBlock {
  public:
   static boost::intrusive_ptr<ByteBlock> make(uint32_t size) {
-    return boost::intrusive_ptr<ByteBlock>(new (allocate(nullptr, size)) ByteBlock(size));
+    return begin_life(allocate(nullptr, size), size);
   }
+  /// The large block that the bytes lie in; null where they lie in none.
+  static boost::intrusive_ptr<ByteBlock> holding(std::string_view bytes);
   /// Takes over the string's memory.
   static boost::intrusive_ptr<ByteBlock> adopt(std::string&& bytes);
   /// Of a block from make() that nobody else holds. Its bytes stay; they may move, which the
@@ -55,6 +59,16 @@ class ByteBlock {
     return *std::launder(
         reinterpret_cast<std::string*>(reinterpret_cast<char*>(this) + kAdoptedAt));
   }
+  static boost::intrusive_ptr<ByteBlock> begin_life(void* memory, uint32_t size) {
+    boost::intrusive_ptr<ByteBlock> block(new (memory) ByteBlock(size));
+    if (block->is_large()) [[unlikely]] {
+      block->list();
+    }
+    return block;
+  }
+  bool is_large() { return size() >= kLargeValueBytes; }
+  void list();
+  void unlist();
   void destroy();
 
   friend void intrusive_ptr_add_ref(ByteBlock* block) {
@@ -70,25 +84,6 @@ class ByteBlock {
   std::atomic<uint32_t> room_{0};  // so many of the first bytes are free
   uint32_t size_;
 };
-
-inline boost::intrusive_ptr<ByteBlock> ByteBlock::adopt(std::string&& bytes) {
-  char* const memory = static_cast<char*>(allocate(nullptr, kAdoptedAt + sizeof(std::string)));
-  new (memory + kAdoptedAt) std::string(std::move(bytes));
-  return boost::intrusive_ptr<ByteBlock>(new (memory) ByteBlock(kAdopted));
-}
-
-inline void ByteBlock::grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size) {
-  void* const memory = allocate(block->get(), size);
-  block->detach();
-  block->reset(new (memory) ByteBlock(size));
-}
-
-[[gnu::noinline]] inline void ByteBlock::destroy() {
-  if (size_ == kAdopted) {
-    std::destroy_at(&adopted());
-  }
-  std::free(this);
-}
 
 /// Bytes of a value. Either owned (shares a ByteBlock) or borrowed: a borrowed value is a view of
 /// somebody's buffer and is good only until the step that made it ends. Whoever keeps a value past
@@ -124,8 +119,30 @@ class Value {
     return shared(std::move(owner), all);
   }
 
+  /// Owned where the bytes are large and lie in a block, else borrowed.
+  static Value traced(std::string_view bytes) {
+    return bytes.size() < kLargeValueBytes ? borrowed(bytes)
+                                           : shared(ByteBlock::holding(bytes), bytes);
+  }
+
+  /// Owned, and copied only where traced() finds no block. May keep much more alive than itself:
+  /// for what is kept as long as a request lasts.
+  static Value kept(std::string_view bytes);
+
+  /// Owned: of a string that is not needed any more.
+  static Value taken(std::string&& bytes) {
+    return bytes.size() < kLargeValueBytes ? copied(bytes) : adopted(std::move(bytes));
+  }
+
+  /// Owned. Large bytes that fill their block share it, which nobody can tell from a copy.
   static Value copied(std::string_view bytes) {
     Value value;
+    if (bytes.size() >= kLargeValueBytes) [[unlikely]] {
+      value = traced(bytes);
+      if (value.fills_its_block()) {
+        return value;
+      }
+    }
     if (!bytes.empty()) {
       value.owner_ = ByteBlock::make(static_cast<uint32_t>(bytes.size()));
       std::memcpy(value.owner_->data(), bytes.data(), bytes.size());
@@ -138,8 +155,11 @@ class Value {
   size_t size() const { return bytes_.size(); }
   bool is_owned() const { return owner_ != nullptr || bytes_.empty(); }
 
-  /// Whether it is owned, and keeps little more memory alive than its own.
-  bool fills_its_block() const { return owner_ != nullptr && owner_->size() <= 2 * bytes_.size(); }
+  /// Whether it is owned, and keeps no more than a few times its own memory alive.
+  bool fills_its_block() const { return owner_ != nullptr && owner_->size() <= 4 * bytes_.size(); }
+  /// The memory that it keeps alive.
+  size_t block_bytes() const { return owner_ == nullptr ? 0 : owner_->size(); }
+  bool shares_block_with(const Value& other) const { return owner_ == other.owner_; }
 
   /// Whether `part` lies within these bytes.
   bool contains(std::string_view part) const {
@@ -149,6 +169,11 @@ class Value {
   /// `part` must lie within these bytes.
   Value slice(std::string_view part) const { return shared(owner_, part); }
 
+  /// Whether widened() would find so much room, as of now.
+  bool has_room(size_t size) const {
+    const size_t room = owner_ == nullptr ? 0 : owner_->room_.load(std::memory_order_relaxed);
+    return room != 0 && room >= size && bytes_.data() == owner_->data() + room;
+  }
   /// These bytes with `size` more in front of them, at `*front`, which the caller fills before
   /// others read the result. Empty where there is no such room: only the first who asks gets it.
   /// Any thread.

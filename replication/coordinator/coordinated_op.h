@@ -137,9 +137,9 @@ struct WriteState {
   Outcome outcome;            // what to tell once the write is through
 
   // Where this node stands in for a primary.
-  HintMark home_before;     // of its hint, before the write
-  std::string home_record;  // what was stored there: the hint may be delivered meanwhile
-  Round home_clean = 0;     // what that is clean for
+  HintMark home_before;  // of its hint, before the write
+  Value home_record;     // what was stored there: the hint may be delivered meanwhile
+  Round home_clean = 0;  // what that is clean for
 
   boost::container::small_vector<HintPlace, 1> hints;
   boost::container::small_vector<NodeId, 1> unhinted;  // primaries whose hint waits for a load
@@ -233,7 +233,6 @@ struct CoordinatedOp {
     write.is_register = false;
     write.effects = 0;
     write.covers_read = false;
-    write.home_record.clear();
     write.keeps_hints_itself = false;
     if (write.kept_value.capacity() > kKeptBytesMax) {
       std::string().swap(write.kept_value);
@@ -249,8 +248,8 @@ struct CoordinatedOp {
     if (is_large(operation.value)) {
       operation.value = Value{};
     }
-    if (write.home_record.capacity() >= kLargeValueBytes) {
-      std::string().swap(write.home_record);
+    if (write.home_record.size() != 0) [[unlikely]] {
+      write.home_record = Value{};
     }
     turn.reset();
     read.answer.reset();

@@ -1,119 +1,168 @@
-// A change of a large string copies it. That is done on another thread, while the shard serves
+// A change of a large value copies it. That is done on another thread, while the shard serves
 // others (docs/design/large-values.md).
 #include <algorithm>
 #include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "replication/coordinator/modify_batches.h"
-#include "replication/types/workspace.h"
 
 namespace kindred {
 
 namespace {
 
-constexpr size_t kAsideBytesMin = size_t{4} << 20;
 /// Two nodes that serve the key could outrun each other for ever.
 constexpr uint32_t kAsideTriesMax = 3;
 
-const Sibling* only_version(const State& state) {
-  return state.siblings.empty() ? nullptr : &state.siblings.front();
+/// A BatchInput with all that it points to: requests may end while the other thread works.
+class OwnedInput {
+ public:
+  explicit OwnedInput(const BatchInput& input) : input_(input), keys_(input.keys.size()) {
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      BatchInput::Key& key = input_.keys[i];
+      keys_[i].key.assign(key.ref);
+      key.ref = keys_[i].key.ref();
+      keys_[i].state = *key.state;
+      keys_[i].state.own();
+      key.state = &keys_[i].state;
+      if (key.keyspace != nullptr) {
+        key.keyspace = &keys_[i].keyspace.emplace(*key.keyspace);
+      }
+    }
+    operations_.reserve(input.requests.size());
+    for (const Operation*& request : input_.requests) {
+      Operation& kept = operations_.emplace_back(*request);
+      kept.key = input_.keys.front().ref;
+      kept.value.own();
+      request = &kept;
+    }
+    input_.leaves_large = false;
+  }
+  OwnedInput(const OwnedInput&) = delete;
+  OwnedInput& operator=(const OwnedInput&) = delete;
+
+  const BatchInput& get() const { return input_; }
+
+ private:
+  struct Key {
+    KeyHolder key;
+    State state;
+    std::optional<Keyspace> keyspace;
+  };
+
+  BatchInput input_;
+  std::vector<Key> keys_;
+  std::vector<Operation> operations_;
+};
+
+/// Whoever changes the key meanwhile works on the large string, too.
+bool changes_one_string(const BatchInput& input) {
+  const Operation& first = *input.requests.front();
+  const State& state = *input.keys.front().state;
+  return first.modification != Modification::kTransaction &&
+         first.modification != Modification::kElements && may_copy_value(first) &&
+         state.siblings.size() <= 1 && !has_elements(state);
+}
+
+/// The record that the mutation makes of the key. Empty where there is none, or the batch has to
+/// look again: the mutation tells then.
+Value record_after(const BatchInput& input, size_t index, Mutation mutation,
+                   const LargeRecordPorts::Aside::MakeRecord& make_record) {
+  const BatchInput::Key& key = input.keys[index];
+  if (mutation.state != nullptr) {
+    mutation.state = std::make_shared<State>(*mutation.state);  // applying takes it
+  }
+  State state = *key.state;
+  const bool is_made = mutation.effect != Mutation::Effect::kNothing &&
+                       fits_stamps(mutation, input.dot, input.gap) &&
+                       apply_mutation(input.dot, key.keyspace, mutation, input.time.now_ms, &state);
+  return is_made ? make_record(key.ref.hash, state) : Value();
 }
 
 }  // namespace
 
-/// The other thread fills in the second half.
 struct ComputedAside {
-  uint64_t request = 0;
-  Dot dot;
-  Digest digest = 0;  // of the state that it is computed on
-  bool is_done = false;
-  Value record;  // of the state to be written; empty: `mutation` tells
+  /// What a computation holds for.
+  struct Premises {
+    Premises(const ModifyBatch& batch, const BatchInput& input)
+        : requests(batch.requests.begin(), batch.requests.end()), dot(batch.dot) {
+      for (const BatchInput::Key& key : input.keys) {
+        digests.push_back(digest(*key.state));
+      }
+    }
+    friend bool operator==(const Premises&, const Premises&) = default;
 
-  Outcome outcome;
-  Mutation mutation;
-  uint64_t end_moved_ms = 0;
+    std::vector<uint64_t> requests;
+    Dot dot;
+    std::vector<Digest> digests;
+  };
+
+  explicit ComputedAside(Premises of) : premises(std::move(of)) {}
+
+  const Premises premises;
+  bool is_done = false;
+  // The other thread fills these in.
+  ComputedBatch computed;
+  std::vector<Value> records;  // of each key
 };
 
-bool ModifyBatches::belongs_aside(const Operation& operation, const State& state) const {
-  const bool is_string =
-      state.siblings.empty() || (state.siblings.size() == 1 && state.siblings.front().is_register &&
-                                 state.siblings.front().type == kTypeString);
-  return is_string && may_copy_value(operation) &&
-         bytes_to_copy(operation, only_version(state)) >= kAsideBytesMin &&
-         core_.large.runs_aside();
-}
-
-bool ModifyBatches::belongs_aside(const Operation& operation, const Workspace& key) const {
-  return may_copy_value(operation) && bytes_to_copy(operation, key.value()) >= kAsideBytesMin &&
-         core_.large.runs_aside();
-}
-
-std::optional<ModifyBatches::Computed> ModifyBatches::compute_aside(Batch& batch,
-                                                                    const CoordinatedOp& request,
-                                                                    const State& state, Now now) {
-  const bool is_begun = batch.aside != nullptr && batch.aside->request == request.id &&
-                        batch.aside->dot == batch.dot && batch.aside->digest == digest(state);
-  if (!is_begun) {
-    ++batch.aside_tries <= kAsideTriesMax ? begin_aside(batch, request, state, now)
-                                          : fail_all(batch, OutcomeCode::kOverloaded, 0, 0, now);
+std::optional<ComputedBatch> ModifyBatches::compute_aside(Batch& batch, const BatchInput& input,
+                                                          Now now) {
+  ComputedAside::Premises premises(batch, input);
+  if (batch.aside == nullptr || batch.aside->premises != premises) {
+    if (++batch.aside_tries > kAsideTriesMax) {
+      if (!changes_one_string(input)) {
+        batch.aside.reset();
+        return compute_batch(input);  // it must not starve beside small writes of its keys
+      }
+      fail_all(batch, OutcomeCode::kOverloaded, 0, 0, now);
+      return std::nullopt;
+    }
+    batch.aside = std::make_shared<ComputedAside>(std::move(premises));
+    begin_aside(batch, input);
     return std::nullopt;
   }
   if (!batch.aside->is_done) {
     return std::nullopt;
   }
   const std::shared_ptr<ComputedAside> done = std::move(batch.aside);
-  if (done->record.size() != 0) {
-    done->mutation = Mutation();
-    done->mutation.effect = Mutation::Effect::kState;
-    done->mutation.state = std::make_shared<State>();
-    core_.large.take_up_made(request.key.hash(), done->record);
-    if (!core_.ports.decode(request.key.ref(), done->record.bytes(), done->mutation.state.get())) {
+  for (size_t i = 0; i < done->records.size(); ++i) {
+    const Value& record = done->records[i];
+    if (record.size() == 0) {
+      continue;
+    }
+    Mutation& write = done->computed.writes[i];
+    write.effect = Mutation::Effect::kState;
+    write.state = std::make_shared<State>();
+    core_.large.take_up_made(input.keys[i].ref.hash, record);
+    if (!core_.ports.decode(input.keys[i].ref, record.bytes(), write.state.get())) {
       fail_all(batch, OutcomeCode::kStorageFailed, 0, 0, now);
       return std::nullopt;
     }
   }
-  batch.outcomes.assign(1, done->outcome);
-  batch.end_moved_ms = done->end_moved_ms;
-  Computed computed;
-  computed.done = 1;
-  computed.writes.push_back(std::move(done->mutation));
-  return computed;
+  return std::move(done->computed);
 }
 
 /// Afterwards the batch goes on as if its look had just ended: what has changed meanwhile shows.
-void ModifyBatches::begin_aside(Batch& batch, const CoordinatedOp& request, State state, Now now) {
-  const auto aside = batch.aside = std::make_shared<ComputedAside>();
-  aside->request = request.id;
-  aside->digest = digest(state);
-  aside->dot = batch.dot;
-  state.own();
-  Operation operation = request.operation;
-  operation.key = KeyRef();  // its bytes are the request's, which may end meanwhile
-  const Keyspace* found = core_.keyspace_of(request.key.ref().key);
-  const MutationLimits limits{core_.config.value_bytes_max, core_.config.siblings_max};
-
+void ModifyBatches::begin_aside(const Batch& batch, const BatchInput& input) {
   LargeRecordPorts::Aside work;
-  work.key_hash = request.key.hash();
-  work.bytes = std::min<uint64_t>(bytes_to_copy(operation, only_version(state)), kRecordBytesMax);
-  work.compute = [aside, operation, limits, state = std::move(state), dot = batch.dot,
-                  time = time_of(batch, now),
-                  keyspace = found != nullptr ? std::optional(*found) : std::nullopt]() mutable {
-    Workspace workspace(state, only_version(state), time, keyspace ? keyspace->ttl_ms : 0);
-    aside->outcome = workspace.run(operation, limits);
-    Mutation mutation = workspace.result();
-    aside->end_moved_ms = workspace.end_moved_ms();
-    if (mutation.effect == Mutation::Effect::kRegister &&
-        apply_mutation(dot, keyspace ? &*keyspace : nullptr, mutation, time.now_ms, &state)) {
-      return std::move(state);
+  work.key_hash = input.keys.front().ref.hash;
+  work.bytes = std::min<uint64_t>(bytes_to_compute(input), kRecordBytesMax);
+  work.compute = [aside = batch.aside,
+                  owned = std::make_shared<const OwnedInput>(input)](const auto& make_record) {
+    aside->computed = compute_batch(owned->get());
+    for (Mutation& write : aside->computed.writes) {
+      const size_t index = aside->records.size();
+      aside->records.push_back(record_after(owned->get(), index, write, make_record));
+      if (aside->records.back().size() != 0) {
+        write = Mutation();
+      }
     }
-    aside->mutation = std::move(mutation);
-    return State();
   };
-  work.then = [this, aside, id = batch.id](Value record, Now later) {
+  work.then = [this, aside = batch.aside, id = batch.id](Now later) {
     if (Batch* waited = table_.find(id); waited != nullptr && waited->aside == aside) {
       core_.now_ms = later.cluster_ms;
-      aside->record = std::move(record);
       aside->is_done = true;
       go_on_looking(*waited, later);
     }

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/coordinator/batch_computation.h"
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/modify_batch.h"
 #include "replication/coordinator/placing.h"
@@ -109,12 +110,6 @@ class ModifyBatches {
   void leave(Batch& batch, Now now);
 
   // modify_write.cc
-  struct Computed {
-    std::vector<Mutation> writes;  // of each key
-    size_t done = 0;               // requests computed; the others wait for the next batch
-    Stamp stamps_taken = 0;        // see VersionActions
-    Stamp stamp_to_pass = 0;
-  };
   /// What this copy held of a key before the batch.
   struct Before {
     LiveMark mark;
@@ -137,16 +132,9 @@ class ModifyBatches {
   void read_keys(const Batch& batch, Requests* requests, std::span<HeldKey> held,
                  std::span<Before> before, std::span<State> states, Now now) const;
   MutationTime time_of(const Batch& batch, Now now) const;
-  Computed compute_requests(Batch& batch, Requests requests, std::span<const State> states,
-                            std::span<const Before> before, Now now);
-  Computed compute_transaction(Batch& batch, const CoordinatedOp& request,
-                               std::span<const State> states, std::span<const Before> before,
-                               const MutationTime& time);
-  Computed compute_in_turn(Batch& batch, Requests requests, const State& state,
-                           const Beside& beside, const MutationTime& time);
-  Computed compute_beside_siblings(Batch& batch, const CoordinatedOp& request, const State& state,
-                                   const MutationTime& time);
-  void write(Batch& batch, Computed&& computed, std::span<const Before> before,
+  BatchInput input_of(const Batch& batch, Requests requests, std::span<const State> states,
+                      std::span<const Before> before, Now now) const;
+  void write(Batch& batch, ComputedBatch&& computed, std::span<const Before> before,
              std::span<State> states, Now now);
   /// A message with what it points to.
   struct Outgoing {
@@ -170,13 +158,9 @@ class ModifyBatches {
   void note_failure(uint64_t id, NodeId node, Now now);
 
   // modify_aside.cc
-  /// Whether computing the request would copy so much that others must not wait for it.
-  bool belongs_aside(const Operation& operation, const State& state) const;
-  bool belongs_aside(const Operation& operation, const Workspace& key) const;
   /// Nothing while that is under way, and where the batch has ended.
-  std::optional<Computed> compute_aside(Batch& batch, const CoordinatedOp& request,
-                                        const State& state, Now now);
-  void begin_aside(Batch& batch, const CoordinatedOp& request, State state, Now now);
+  std::optional<ComputedBatch> compute_aside(Batch& batch, const BatchInput& input, Now now);
+  void begin_aside(const Batch& batch, const BatchInput& input);
 
   // modify_vote.cc
   bool needs_vote(const Batch& batch) const;

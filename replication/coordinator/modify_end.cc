@@ -105,7 +105,7 @@ std::vector<ReadRepair> ModifyBatches::plan_repairs(const Batch& batch,
         plan.nodes.push_back(ack.node);
       }
     }
-    plan.record = core_.encode_to_keep(plan.key.ref(), states[i]);
+    plan.set_state(core_, states[i]);
   }
   return plans;
 }

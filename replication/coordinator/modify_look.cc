@@ -111,6 +111,9 @@ void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> hel
   if (batch.dot.is_zero()) {
     return fail_all(batch, OutcomeCode::kStorageFailed, 0, 0, now);
   }
+  if (!core_.may_be_told(keys_of(batch), batch.dot.stamp, now)) [[unlikely]] {
+    return wait_for_turn(batch, above, now);
+  }
   const Ack own = core_.ack_of(core_.self, partition, core_.config.durability);
   batch.seen.add(own);
   batch.told.add(own);

@@ -101,19 +101,22 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   const std::span<State> states(read.data(), read.size());
   Requests run(requests.data(), requests.size());
   read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
-  std::optional<Computed> done =
-      before.front().large == nullptr && belongs_aside(run.front()->operation, states.front())
-          ? compute_aside(batch, *run.front(), states.front(), now)
-          : compute_requests(batch, run, states, {before.data(), before.size()}, now);
+  const BatchInput input = input_of(batch, run, states, {before.data(), before.size()}, now);
+  std::optional<ComputedBatch> done =
+      input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin
+          ? compute_aside(batch, input, now)
+          : compute_batch(input);
   if (!done) {
     return;
   }
-  Computed& computed = *done;
+  ComputedBatch& computed = *done;
+  batch.outcomes = std::move(computed.outcomes);
+  batch.end_moved_ms = computed.end_moved_ms;
   if (computed.stamps_taken > batch.gap + 1 || computed.stamp_to_pass != 0) [[unlikely]] {
     batch.gap = std::max(batch.gap, computed.stamps_taken);
     return look(batch, std::max(batch.dot.stamp, computed.stamp_to_pass), now);
   }
-  give_back(batch, computed.done);
+  give_back(batch, batch.outcomes.size());
   const bool writes = std::any_of(
       computed.writes.begin(), computed.writes.end(),
       [](const Mutation& mutation) { return mutation.effect != Mutation::Effect::kNothing; });
@@ -138,7 +141,7 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
 
 /// Stores all of it here, then sends it to the other owners. `states`: what was read, of this copy
 /// and of others beyond that.
-void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Before> before,
+void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<const Before> before,
                           std::span<State> states, Now now) {
   const KeyRefs keys = keys_of(batch);
   std::vector<KeyWrite> writes;
@@ -158,12 +161,9 @@ void ModifyBatches::write(Batch& batch, Computed&& computed, std::span<const Bef
       }
       continue;
     }
-    const Stamp needed = stamps_of(mutation.elements);
-    const Stamp lowest = lowest_stamp(mutation.elements);
-    if ((needed > batch.gap + 1 && !KINDRED_BUG(elements_without_gap)) ||
-        batch.dot.stamp < lowest) {
-      batch.gap = std::max(batch.gap, needed);
-      return look(batch, std::max(batch.dot.stamp, lowest), now);
+    if (!fits_stamps(mutation, batch.dot, batch.gap)) {
+      batch.gap = std::max(batch.gap, stamps_of(mutation.elements));
+      return look(batch, std::max(batch.dot.stamp, lowest_stamp(mutation.elements)), now);
     }
     const bool stays_large = before[i].large != nullptr &&
                              mutation.effect == Mutation::Effect::kElements &&

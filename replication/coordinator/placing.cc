@@ -11,6 +11,8 @@ namespace {
 
 /// For so long a silent owner is taken to be busy with a key.
 constexpr uint64_t kBusyUs = 500'000;
+/// For so long a read-modify-write waits for an owner that goes by an earlier epoch.
+constexpr uint64_t kCatchUpUs = 250'000;
 /// Work on a large record is told of several times within this.
 constexpr uint64_t kLargeSilenceUs = 250'000;
 
@@ -22,6 +24,15 @@ bool has_tried(const CoordinatedOp& op, NodeId node) {
 bool needs_copies(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
          op.kind == OpKind::kSpread || (op.kind == OpKind::kModify && !op.goes_on_in_cuts);
+}
+
+/// Whether an earlier request on its key waits to be placed again: a pipeline keeps its order.
+bool follows_delayed(Requests& requests, const CoordinatedOp& op) {
+  return std::ranges::any_of(requests.ids(), [&](uint64_t id) {
+    const CoordinatedOp& other = *requests.find(id);
+    return other.stage == CoordinatedOp::Stage::kDelayed && other.started_us < op.started_us &&
+           other.key.hash() == op.key.hash();
+  });
 }
 
 }  // namespace
@@ -167,6 +178,11 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
     const Origin origin = op.origin;
     requests_.free(op);
     return requests_.refuse(origin);
+  }
+  if (op.kind == OpKind::kModify && !busy_.empty() && busy_.contains(op.key.hash()) &&
+      follows_delayed(requests_, op)) [[unlikely]] {
+    op.keep(operation);
+    return delay(op, now);
   }
   NodeId to = next_candidate(op);
   if (to == 0 && op.was_refused_by_epoch) {
@@ -322,6 +338,13 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       core_.ports.document_wanted(from);
       return delay(*op, now);
     case PassOnStatus::kBehind:
+      // It has the document in a moment. A second owner would outrun what it is writing.
+      if (op->kind == OpKind::kModify && !KINDRED_BUG(first_owner_passed_over) &&
+          now.mono_us <
+              std::min(op->started_us + kCatchUpUs, (op->started_us + op->deadline_us) / 2)) {
+        busy_.insert_or_assign(op->key.hash(), Busy{from, now.mono_us});
+        return delay(*op, now);
+      }
       op->was_refused_by_epoch = true;  // another node may go by this one's epoch
       [[fallthrough]];
     case PassOnStatus::kRefused:

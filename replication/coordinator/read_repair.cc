@@ -1,8 +1,47 @@
 #include "replication/coordinator/read_repair.h"
 
+#include <memory>
+#include <utility>
+
 namespace kindred {
 
+void ReadRepair::set_state(ShardCore& core, const State& merged) {
+  if (core.is_slow_to_encode(key.ref(), merged) && core.large.runs_aside()) {
+    state = merged;
+    state.own();
+  } else {
+    record = core.encode_to_keep(key.ref(), merged);
+  }
+}
+
+/// One at a time, as each takes its size in memory once more.
+void ReadRepairs::send_later(const ReadRepair& plan) {
+  if (plan.nodes.empty() || std::exchange(is_making_record_, true)) {
+    core_.metrics.read_repairs_left += plan.nodes.size();
+    return;
+  }
+  const auto made = std::make_shared<ReadRepair>(plan);
+  core_.large.run_aside({.key_hash = plan.key.hash(),
+                         .bytes = value_bytes(plan.state),
+                         .compute =
+                             [made](const auto& make_record) {
+                               made->record = make_record(made->key.hash(), made->state);
+                               made->state = State();
+                             },
+                         .then =
+                             [this, made](Now later) {
+                               is_making_record_ = false;
+                               core_.now_ms = later.cluster_ms;
+                               made->key.place(core_.placed(made->key.ref()).partition);
+                               core_.large.take_up_made(made->key.hash(), made->record);
+                               send(*made, later);
+                             }});
+}
+
 void ReadRepairs::send(const ReadRepair& plan, Now now) {
+  if (!plan.state.never_written()) [[unlikely]] {
+    return send_later(plan);
+  }
   Replicate message;
   message.epoch = plan.epoch;
   message.rounds = plan.rounds;

@@ -21,8 +21,12 @@ struct ReadRepair {
   Epoch epoch = 0;
   Rounds rounds;      // what the state is clean for
   Value record;       // of the merged state; owned
+  State state;        // in its place, where the record is slow to make; owned
   Digest digest = 0;  // of it
   boost::container::small_vector<NodeId, 3> nodes;
+
+  /// `key` comes first.
+  void set_state(ShardCore& core, const State& merged);
 };
 
 /// Remembers for a moment what was repaired, so that many reads of one key send a state once. Of
@@ -61,9 +65,12 @@ class ReadRepairs {
   void send(const ReadRepair& plan, Now now);
 
  private:
+  void send_later(const ReadRepair& plan);
+
   ShardCore& core_;
   Replica& replica_;
   RecentRepairs recent_;
+  bool is_making_record_ = false;
 };
 
 }  // namespace kindred

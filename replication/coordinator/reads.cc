@@ -1,6 +1,7 @@
 #include "replication/coordinator/reads.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
@@ -8,7 +9,6 @@
 #include "replication/types/excerpt.h"
 #include "replication/types/mutation.h"
 #include "replication/types/read_answer.h"
-#include "replication/types/resolution.h"
 
 namespace kindred {
 
@@ -492,6 +492,11 @@ void Reads::judge(Op& op, Now now) {
     return parts_.requests.end(op, std::move(answer), now);
   }
   note_ends(op, now);
+  if (!is_told_as_read(op.flags, read.merged) && op.turn == nullptr &&
+      is_slow_to_tell(question_of(op, now), read.merged) && core_.large.runs_aside()) [[unlikely]] {
+    answer_aside(op, now);
+    return waits_for(read, Asked::Status::kWaiting) ? void() : end(op, now);
+  }
   Outcome outcome;
   outcome.strict = is_strictly_met(read.acks, read.rule);
   const bool waits = waits_for(read, Asked::Status::kWaiting);
@@ -515,45 +520,24 @@ void Reads::judge(Op& op, Now now) {
   }
 }
 
-/// A read that asks for one value is told what its keyspace's resolver makes of those at once; one
-/// that asks a question is told the answer.
-void Reads::tell(Op& op, Outcome* outcome, Now now) {
-  const bool holds_elements = has_elements(outcome->state);
-  const bool is_of_elements = holds_elements && is_collection(outcome->state, now.cluster_ms);
-  const bool wants_state = (op.flags & op_flag::kWantState) != 0;
-  if (!is_of_elements && holds_elements && !wants_state) {
-    drop_elements(&outcome->state);
-  }
-  if (outcome->state.siblings.size() > 1 && !is_of_elements) {
-    tell_conflict(op, outcome, now);
-  }
-  if ((is_of_elements && !wants_state) ||
-      (op.flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0) {
-    answer_read(op.flags, op.operation.value.bytes(), now.cluster_ms, outcome);
+ReadQuestion Reads::question_of(const Op& op, Now now) const {
+  return {op.kind,
+          op.flags,
+          op.key.ref(),
+          op.operation.value.bytes(),
+          core_.keyspace_of(op.key.ref().key),
+          now.cluster_ms};
+}
+
+void Reads::tell(const Op& op, Outcome* outcome, Now now) {
+  if (!is_told_as_read(op.flags, outcome->state)) {
+    count(tell_read(question_of(op, now), core_.ports, outcome));
   }
 }
 
-[[gnu::noinline]] void Reads::tell_conflict(const Op& op, Outcome* outcome, Now now) {
-  State& state = outcome->state;
-  ++core_.metrics.conflicts_seen;
-  const bool wants_state = (op.flags & op_flag::kWantState) != 0;
-  const bool wants_resolved = (op.flags & op_flag::kWantResolved) != 0;
-  if (op.kind != OpKind::kRead || (wants_state && !wants_resolved)) {
-    return;
-  }
-  const KeyRef key = op.key.ref();
-  const Resolution resolution(state, core_.keyspace_of(key.key), key, now.cluster_ms, core_.ports);
-  core_.metrics.conflicts_hidden += resolution.living() > 1 ? 1 : 0;
-  if (!resolution.is_made()) {
-    return;
-  }
-  if (wants_state) {
-    outcome->has_value = true;
-    outcome->value = resolution.shown()->value;
-    return;
-  }
-  const Sibling made = *resolution.shown();
-  state.siblings.assign(1, made);
+void Reads::count(ReadConflict conflict) {
+  core_.metrics.conflicts_seen += conflict != ReadConflict::kNone ? 1 : 0;
+  core_.metrics.conflicts_hidden += conflict == ReadConflict::kHidden ? 1 : 0;
 }
 
 /// Nobody who was asked is waited for any more.
@@ -584,7 +568,7 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   if (op.home == 0 && read.local_digest != plan.digest) {
     plan.nodes.push_back(core_.self);
   }
-  plan.record = core_.encode_to_keep(op.key.ref(), read.merged);
+  plan.set_state(core_, read.merged);
   return plan;
 }
 

@@ -5,6 +5,7 @@
 #include "replication/coordinator/placing.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read_repair.h"
+#include "replication/coordinator/read_telling.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 
@@ -64,8 +65,10 @@ class Reads {
   void judge(Op& op, Now now);
   void judge_by_count(Op& op, Now now);
   void complete(Op& op, Now now);
-  void tell(Op& op, Outcome* outcome, Now now);
-  void tell_conflict(const Op& op, Outcome* outcome, Now now);
+  ReadQuestion question_of(const Op& op, Now now) const;
+  void tell(const Op& op, Outcome* outcome, Now now);
+  void count(ReadConflict conflict);
+  void answer_aside(Op& op, Now now);
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool whole, const State& state);
   void finish_explain(Op& op, Now now);

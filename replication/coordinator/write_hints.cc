@@ -52,7 +52,7 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
     return;
   }
   if (op.home != 0) {
-    return send(op, op.write.home_record, now);
+    return send(op, op.write.home_record.bytes(), now);
   }
   State held;
   const LoadStatus status = own_.try_load(op, &held);
@@ -101,7 +101,7 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
   if (own.empty()) {
     return;
   }
-  const Value kept = core_.large.share(record);  // storing a hint encodes
+  const Value kept = Value::kept(record);  // storing a hint encodes
   hint.record = kept.bytes();
   hint.id = 0;
   for (const NodeId target : own) {

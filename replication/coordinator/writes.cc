@@ -125,6 +125,9 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
 void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) {
   WriteState& write = op.write;
   op.stage = Op::Stage::kWriting;
+  if (op.home == 0 && core_.is_slow_to_encode(op.key.ref(), state)) [[unlikely]] {
+    return store_first(op, before, state, now);
+  }
   write.phase = Phase::kSent;
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
   if (const OutcomeCode error = core_.size_error(record.size()); error != OutcomeCode::kOk) {
@@ -133,8 +136,7 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
   if (write.has_version && write.version.value.size() >= kLargeValueBytes &&
       !state.siblings.empty() && state.siblings.back().dot == write.version.dot) {
     // The last sibling's value ends the record.
-    write.version.value =
-        core_.large.share(record.substr(record.size() - write.version.value.size()));
+    write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
   }
   const Durability durability = hints_.durability_of(op);
   const StoreStatus status = op.home == 0 ? core_.commit(op.key.ref(), before, live_mark(state),
@@ -156,7 +158,7 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
     }
   }
   if (op.home != 0) {
-    write.home_record.assign(record);
+    write.home_record = Value::kept(record);
     write.home_clean = state.round;
   }
   if (KINDRED_BUG(bare_write_shipped)) {
@@ -498,16 +500,22 @@ void Writes::send_to_new_owners(Op& op, Now now) {
     return op.write.phase == Phase::kLoadingAgain ? void() : fail_unknown(op, now);
   }
   parts_.requests.renew(op);
-  op.write.phase = Phase::kLoadingAgain;
-  State held;
-  parts_.own.load(op, &held, now,
-                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
-                    return status == LoadStatus::kLoaded ? send_stored(loaded, state, later)
-                                                         : fail_unknown(loaded, later);
-                  });
+  load_to_send(op, /*is_committed=*/false, now);
 }
 
-void Writes::send_stored(Op& op, const State& state, Now now) {
+/// `is_committed`: under the request's id of now, so the engine's answer to that counts.
+void Writes::load_to_send(Op& op, bool is_committed, Now now) {
+  op.write.phase = Phase::kLoadingAgain;
+  State held;
+  parts_.own.load(
+      op, &held, now,
+      [this, is_committed](Op& loaded, LoadStatus status, const State& state, Now later) {
+        return status == LoadStatus::kLoaded ? send_stored(loaded, state, is_committed, later)
+                                             : fail_unknown(loaded, later);
+      });
+}
+
+void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now) {
   const Copy& copy = core_.copies.at(op.key.partition());
   if (op.kind != OpKind::kSpread && !has_kept_writes_of(copy, op.write.dot.actor)) {
     return fail_unknown(op, now);
@@ -516,7 +524,9 @@ void Writes::send_stored(Op& op, const State& state, Now now) {
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
   const Durability durability = hints_.durability_of(op);
   StoreStatus status = StoreStatus::kDone;
-  if (copy.state == CopyState::kWhole && op.kind != OpKind::kSpread) {
+  if (is_committed) {
+    status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
+  } else if (copy.state == CopyState::kWhole && op.kind != OpKind::kSpread) {
     const LiveMark mark = live_mark(state);
     status = core_.commit(op.key.ref(), mark, mark, record, durability, op.id, now);
   }
@@ -538,7 +548,7 @@ void Writes::on_wait(Op& op, Now now) {
     return;
   }
   if (op.home != 0) {
-    return send_to_refused(op, op.write.home_record);
+    return send_to_refused(op, op.write.home_record.bytes());
   }
   State held;
   parts_.own.load(op, &held, now,

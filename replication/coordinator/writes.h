@@ -75,7 +75,9 @@ class Writes {
   std::vector<Op*> followers(const Op& op);
   void carry(Op& op, const Operation& operation, const State& state, Now now);
   void spread(Op& op, const Operation& operation, const State& state, Now now);
-  void send_stored(Op& op, const State& state, Now now);
+  void store_first(Op& op, const LiveMark& before, const State& state, Now now);
+  void load_to_send(Op& op, bool is_committed, Now now);
+  void send_stored(Op& op, const State& state, bool is_committed, Now now);
   void send_to_refused(Op& op, std::string_view record);
   void note_stored(Op& op, bool ok, Now now);
 

@@ -31,6 +31,7 @@ enum class IdKind : uint8_t {
   kLateWrite = 19,
   kExpiry = 20,
   kProposal = 21,
+  kCeiling = 22,
 };
 
 /// Ids are, from the top: a bit that is 0, the highest bit of the kind, 6 bits of shard, the other

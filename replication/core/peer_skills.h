@@ -14,10 +14,11 @@ struct PeerSkills {
   bool changes = true;  // takes changes of large collections (LookedWrite::follows)
   /// Takes Proposal, Votes, Fetch::ended_ms, PassOnStatus::kQueued, transactions on versions.
   bool proposals = true;
+  bool ceilings = true;  // takes FetchRangeReply::ceilings
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals;
+           proposals && ceilings;
   }
 };
 

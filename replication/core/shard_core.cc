@@ -297,21 +297,20 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
   return status;
 }
 
-[[gnu::flatten]] StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before,
-                                               const LiveMark& after, std::string_view record,
-                                               Durability durability, StoreToken token, Now now) {
+template <typename Store>
+StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
+                                 size_t bytes, Now now, Store store) {
   // A request that waited may have a key that is of another partition by now.
   KeyRef key = has_layers() ? placed(asked) : asked;
   if (KINDRED_BUG(layer_counted_with_the_first)) {
     key.partition = static_cast<uint16_t>(partitions_.first_layer(key.partition));
   }
-  if (!takes_writes() ||
-      (record.size() >= kLargeValueBytes && !large.has_room_for(record.size()))) {
+  if (!takes_writes() || (bytes >= kLargeValueBytes && !large.has_room_for(bytes))) {
     return StoreStatus::kFailed;  // the engine was not touched: the actor remembers all
   }
   key_changes.note(key.hash);
   large_keys.drop(key);
-  const StoreStatus status = ports.store(key, record, durability, token);
+  const StoreStatus status = store(key);
   if (status == StoreStatus::kFailed) {
     ++metrics.storage_failures;
     copies.at(key.partition).actor = ports.random();  // loads show what was there before
@@ -323,6 +322,24 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
     awaited.note_written(key.hash);
   }
   return status;
+}
+
+[[gnu::flatten]] StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before,
+                                               const LiveMark& after, std::string_view record,
+                                               Durability durability, StoreToken token, Now now) {
+  return commit_by(asked, before, after, record.size(), now,
+                   [&](const KeyRef& key) { return ports.store(key, record, durability, token); });
+}
+
+StoreStatus ShardCore::commit_state(const KeyRef& asked, const LiveMark& before, const State& after,
+                                    Durability durability, StoreToken token, Now now) {
+  if (!is_slow_to_encode(asked, after)) [[likely]] {
+    return commit(asked, before, live_mark(after), ports.encode(asked, after), durability, token,
+                  now);
+  }
+  return commit_by(
+      asked, before, live_mark(after), value_bytes(after), now,
+      [&](const KeyRef& key) { return ports.store_state(key, after, durability, token); });
 }
 
 StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before, const State& after,
@@ -407,34 +424,6 @@ void ShardCore::end_actor(uint16_t partition) {
     copy.told = std::max(copy.told, clock.highest());
   }
   has_unfit_tree = true;
-}
-
-void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now) {
-  told_stamps.tell(key.hash, {dot, by, now.mono_us, key.partition, true},
-                   [this](uint16_t partition, Stamp stamp) {
-                     if (KINDRED_BUG(dropped_dot_forgotten)) {
-                       return;
-                     }
-                     for (uint32_t p = partitions_.first_layer(partition); p < copies.size();
-                          p += partitions_.slot_partitions()) {
-                       Stamp& told_of_all = copies.at(static_cast<uint16_t>(p)).told;
-                       told_of_all = std::max(told_of_all, stamp);
-                     }
-                   });
-}
-
-NodeId ShardCore::tell_end(const KeyRef& key, uint64_t ended_ms, Now now) {
-  const Dot end{stamp_at_ms(ended_ms), 0};
-  const ToldStamps::Told* before = told_stamps.find(key.hash);
-  if (before != nullptr && before->is_awaited && before->dot < end &&
-      now.mono_us < before->at_us + ToldStamps::kPatienceUs) {
-    return before->by;
-  }
-  if (!KINDRED_BUG(reader_tells_no_end)) {
-    tell(key, end, 0, now);
-    told_stamps.settle(key.hash, end);
-  }
-  return 0;
 }
 
 bool ShardCore::awaits_decision(uint16_t partition) const {

@@ -5,6 +5,7 @@
 #include <boost/container/flat_set.hpp>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -25,6 +26,7 @@
 #include "replication/core/op_table.h"
 #include "replication/core/peer_skills.h"
 #include "replication/core/silent_peers.h"
+#include "replication/core/told_ceilings.h"
 #include "replication/core/told_stamps.h"
 #include "replication/core/woken_tries.h"
 #include "replication/entropy/budget.h"
@@ -275,7 +277,7 @@ class ShardCore {
 
   /// ShardPorts::encode(), owned.
   [[nodiscard]] Value encode_to_keep(const KeyRef& key, const State& state) {
-    return large.share(ports.encode(key, state));
+    return Value::kept(ports.encode(key, state));
   }
   /// ShardPorts::try_load with what a flush made dead taken away. Loaded, pending or failed: a
   /// damaged record is put aside, and its load has failed.
@@ -314,6 +316,16 @@ class ShardCore {
   [[nodiscard]] StoreStatus commit(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                                    std::string_view record, Durability durability, StoreToken token,
                                    Now now);
+  /// The same for a state that has no record yet. Where that is slow to make, another thread does.
+  [[nodiscard]] StoreStatus commit_state(const KeyRef& key, const LiveMark& before,
+                                         const State& after, Durability durability,
+                                         StoreToken token, Now now);
+  bool is_slow_to_encode(const KeyRef& key, const State& state) const {
+    return std::ranges::any_of(
+               state.siblings,
+               [](const Sibling& sibling) { return sibling.value.size() >= kLargeValueBytes; }) &&
+           large.is_slow_to_encode(key, state);
+  }
   /// Joins a change to a large collection of this copy, and stores that. `dot`: the
   /// write's, all of whose actor's events up to it the copy knows then. The collection may be gone
   /// afterwards.
@@ -378,7 +390,7 @@ class ShardCore {
   [[nodiscard]] Stamp stamp(Now now, uint16_t partition, const State& state, Stamp above);
 
   /// How far ahead of the cluster clock a dot may be that nobody remembers: one told before a
-  /// start, or to the owners that a copy is filled from.
+  /// start, or to the owners that a copy is filled from. One beyond that needs a ceiling.
   static constexpr uint64_t kToldAheadMs = 1000;
   /// The highest dot under which somebody may be about to write the key, as this copy was told.
   /// Whoever writes it under a lower one has to write it again above.
@@ -391,6 +403,15 @@ class ShardCore {
     const ToldStamps::Told* own = told_stamps.find(key.hash);
     return own == nullptr ? mark : std::max(own->dot, mark);
   }
+  /// Whether a start would reckon with the stamp, were the keys told of it now. If not, a ceiling
+  /// is on its way to the disk, or the time is not known yet: ask again at a later tick.
+  [[nodiscard]] bool may_be_told(std::span<const KeyRef> keys, Stamp stamp, Now now) {
+    if (stamp <= stamp_at_ms(now.cluster_ms + kToldAheadMs) && !awaits_time_) [[likely]] {
+      return true;
+    }
+    return may_be_told_ahead(keys, stamp, now);
+  }
+  /// Only where may_be_told().
   void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now);
   /// A reader is about to say that the key expired at `ended_ms`: later looks have to be above
   /// that. Returns 0; or, and then nothing is told, the node whose write from before is on its way.
@@ -402,6 +423,20 @@ class ShardCore {
     Stamp& told_of_all = copies.at(partition).told;
     told_of_all = std::max(told_of_all, stamp_at_ms(cluster_ms + kToldAheadMs));
   }
+
+  /// The same for all copies, of a node that has run before.
+  void reckon_with_start(Now now);
+  /// The node has started and does not know the cluster's time yet, nor so how high the dots were
+  /// that it was told before. Its copies take no part in read-modify-writes.
+  bool awaits_time() const { return awaits_time_; }
+  /// While awaits_time(): ends that, if the time is known by now.
+  void reckon_with_clock(Now now);
+  /// Those that a copy has to take over which is filled from this one, or starts anew.
+  std::vector<ToldCeiling> ceilings_above(uint16_t partition, Stamp stamp) const;
+  /// From now on it counts as told. It is stored with the partition's next mark.
+  void take_over(uint16_t partition, const ToldCeiling& ceiling);
+  /// A store of IdKind::kCeiling has ended.
+  void on_ceilings_stored(StoreToken token, bool ok);
 
   /// Copies of the partition's keys turn up that were counted with `around`'s until now: what holds
   /// for those holds for them.
@@ -452,6 +487,24 @@ class ShardCore {
   std::vector<ClaimMember> claim_members_;
   std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;  // of partitions asked for so far
 
+  struct KeptCeilings {
+    ToldCeilings wanted;   // each mark that is stored has these
+    ToldCeilings storing;  // under `token`
+    ToldCeilings stored;
+    StoreToken token = 0;
+  };
+  std::map<uint16_t, KeptCeilings> ceilings_;  // by partition of the first layer; few have any
+  uint64_t ceiling_stores_ = 0;
+  uint64_t started_us_ = 0;
+  bool awaits_time_ = false;
+
+  /// `store(key)` hands the record to the engine.
+  template <typename Store>
+  StoreStatus commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
+                        size_t bytes, Now now, Store store);
+  void tell_all_keys(uint16_t partition, Stamp stamp);
+  bool may_be_told_ahead(std::span<const KeyRef> keys, Stamp stamp, Now now);
+  bool is_under_ceiling(const KeyRef& key, Stamp stamp, Now now);
   Ack ack_while_moving(NodeId node, uint16_t partition, Durability durability) const;
   void refresh_reach();
   void refresh_quorum();

@@ -21,11 +21,6 @@ class LargeRecordPorts {
  public:
   virtual ~LargeRecordPorts() = default;
 
-  /// `bytes`, owned, for a later step: without a copy where they lie in a large record that was
-  /// encoded or came in this step.
-  [[nodiscard]] virtual Value share(std::string_view bytes) { return Value::copied(bytes); }
-  /// What share() gave in an earlier step is used again in this one.
-  virtual void take_up(const Value& /*kept*/) {}
   /// When parts of a large message of this id last moved, sent or on their way here, by
   /// Now::mono_us; 0: none lately. For a key's hash: when any node last read, computed, wrote or
   /// sent a large record of it. A deadline is for a lack of progress, not for size.
@@ -35,19 +30,26 @@ class LargeRecordPorts {
   /// Whether the disk can take a record of so many bytes, and small ones after it.
   [[nodiscard]] virtual bool has_room_for(size_t /*bytes*/) { return true; }
 
-  /// Work on a value that would hold the shard's thread up.
+  /// Whether encode() would copy so much that others must not wait for it. Then a load that follows
+  /// ShardPorts::store_state() brings the state with its record.
+  [[nodiscard]] virtual bool is_slow_to_encode(const KeyRef& /*key*/, const State& /*state*/) {
+    return false;
+  }
+
+  /// Work on values that would hold the shard's thread up.
   struct Aside {
+    using MakeRecord = std::function<Value(uint64_t key_hash, const State& state)>;
     uint64_t key_hash = 0;
     size_t bytes = 0;  // about what it copies
-    /// On another thread. Returns the state to be written; never_written(): none.
-    std::function<State()> compute;
-    /// A later step. `record`: of that state, for take_up_made(); empty where there is none.
-    std::function<void(Value record, Now now)> then;
+    /// On another thread. Of the ports it may call ShardPorts::resolve() alone.
+    std::function<void(const MakeRecord& make_record)> compute;
+    /// A later step.
+    std::function<void(Now now)> then;
   };
   [[nodiscard]] virtual bool runs_aside() const { return false; }
   /// Only where runs_aside().
   virtual void run_aside(Aside&& /*work*/) {}
-  /// take_up() of such a record: it is not checked, nor encoded again.
+  /// A record that was made aside is used in this step: it is not checked, nor encoded again.
   virtual void take_up_made(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };
 

@@ -248,6 +248,13 @@ struct FetchRange {
   uint64_t last_hash = ~uint64_t{0};
 };
 
+/// No dot that a copy was told is above this stamp: for one key, or for all of its partition.
+struct ToldCeiling {
+  static constexpr uint64_t kAllKeys = 0;
+  uint64_t key_hash = kAllKeys;
+  Stamp stamp = 0;
+};
+
 struct FetchRangeReply {
   MessageId id = 0;
   Rounds rounds;
@@ -255,6 +262,7 @@ struct FetchRangeReply {
   uint16_t partition = 0;
   bool done = false;  // nothing in the partition after the last entry
   std::span<const RangeEntry> entries;
+  std::span<const ToldCeiling> ceilings = {};  // with the last page of a fill, where there are any
 };
 
 /// Asks for nodes of a copy's Merkle tree (anti-entropy).

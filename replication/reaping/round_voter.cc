@@ -292,8 +292,7 @@ void RoundVoter::reap_item(Task& call, size_t index, const State& state, Now now
   }
   const uint64_t id = wait_for_key(call, index);
   const StoreStatus status =
-      core_.commit(key, live_mark(state), live_mark(pruned), core_.ports.encode(key, pruned),
-                   core_.config.durability, id, now);
+      core_.commit_state(key, live_mark(state), pruned, core_.config.durability, id, now);
   if (status != StoreStatus::kPending) {
     table_.free(*table_.find(id));
     --call.open;

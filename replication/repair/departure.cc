@@ -184,7 +184,7 @@ void Departure::hand_over(Leaving& leaving, const RangeEntry& entry) {
   Item& item = items_.make();
   item.partition = entry.key.partition;
   item.key.assign(entry.key);
-  item.record.assign(partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
+  item.record = Value::kept(partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
   item.digest = digest(state);
   item.rounds = leaving.rounds;
   ++leaving.items_left;
@@ -220,7 +220,7 @@ void Departure::on_fetch_reply(NodeId from, const FetchReply& reply) {
   message.epoch = leaving_[item->partition].epoch;
   message.rounds = item->rounds;
   message.key = item->key.ref();
-  message.record = item->record;
+  message.record = item->record.bytes();
   core_.budget.spend(BackgroundWork::kTransfers, item->record.size());
   message.durability = core_.config.durability;
   message.is_repair = true;

@@ -63,12 +63,12 @@ class Departure {
     uint64_t id = 0;
     uint16_t partition = 0;
     KeyHolder key;
-    std::string record;
+    Value record;   // owned
     Rounds rounds;  // when the page was asked for
     Digest digest = 0;
     boost::container::small_vector<NodeId, 4> waiting;  // holders that have not said they have it
     void reset() {
-      record.clear();
+      record = Value();
       waiting.clear();
     }
   };

@@ -266,6 +266,11 @@ void Fill::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
   if (!usable) {
     return rewind(*fill);
   }
+  for (const ToldCeiling& ceiling : reply.ceilings) {
+    if (!KINDRED_BUG(ceilings_not_taken_over)) {
+      core_.take_over(reply.partition, ceiling);
+    }
+  }
   fill->is_source_whole = fill->is_source_whole && reply.status == FetchStatus::kOk;
   fill->page_clean = reply.rounds.clean;
   fill->clean = std::min(fill->clean, reply.rounds.clean);
@@ -338,8 +343,7 @@ void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const St
   const State merged = merge(held, incoming);
   const uint64_t id = next_id();
   const StoreStatus status =
-      core_.commit(key, live_mark(held), live_mark(merged), core_.ports.encode(key, merged),
-                   core_.config.durability, id, now);
+      core_.commit_state(key, live_mark(held), merged, core_.config.durability, id, now);
   if (status == StoreStatus::kFailed) {
     fill.failed = true;
   } else if (status == StoreStatus::kPending) {

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/ports/large_ports.h"
+#include "replication/causal/value.h"
 #include "replication/ports/messages.h"
 
 namespace kindred {
@@ -16,7 +16,7 @@ class KeptWrite {
   KeptWrite(const KeptWrite&) = delete;
   KeptWrite& operator=(const KeptWrite&) = delete;
 
-  void keep(NodeId sender, const LookedWrite& message, LargeRecordPorts& large) {
+  void keep(NodeId sender, const LookedWrite& message) {
     let_go();
     from = sender;
     message_ = message;
@@ -24,19 +24,13 @@ class KeptWrite {
     for (const RangeEntry& entry : message.entries) {
       RangeEntry& kept = entries_.emplace_back(entry);
       kept.key.key = keys_.emplace_back(entry.key.key);
-      kept.record = records_.emplace_back(large.share(entry.record)).bytes();
+      kept.record = records_.emplace_back(Value::kept(entry.record)).bytes();
     }
     follows_.assign(message.follows.begin(), message.follows.end());
     message_.entries = entries_;
     message_.follows = follows_;
     bases_.assign(message.bases.begin(), message.bases.end());
     message_.bases = bases_;
-  }
-  /// Before it is used in a later step.
-  void take_up(LargeRecordPorts& large) const {
-    for (const Value& record : records_) {
-      large.take_up(record);
-    }
   }
   /// Keys may be of other partitions by now.
   void place(size_t entry, const KeyRef& key) { entries_[entry].key = key; }
@@ -71,8 +65,7 @@ class KeptProposal {
  public:
   KeptProposal(NodeId sender, const Proposal& message)
       : voters_(message.voters.begin(), message.voters.end()), message_(message) {
-    LargeRecordPorts copying;  // it is kept for long, and is to hold no more than it counts
-    write_.keep(sender, message, copying);
+    write_.keep(sender, message);
     static_cast<LookedWrite&>(message_) = write_.message();
     message_.voters = voters_;
   }

@@ -34,7 +34,7 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
   if (late.bytes > kBytesMax) {
     return refuse(from, message.id);
   }
-  late.writes.emplace_back().keep(from, message, core_.large);
+  late.writes.emplace_back().keep(from, message);
   late.bytes += late.writes.back().size_bytes();
 }
 

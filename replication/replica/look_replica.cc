@@ -101,7 +101,8 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   if (status != LoadStatus::kLoaded) {
     return refuse(asked.from, asked.id, FetchStatus::kFailed);
   }
-  if (core_.guarded.contains_any(keys)) [[unlikely]] {
+  if (core_.guarded.contains_any(keys) || !core_.may_be_told(keys, asked.dot.stamp, now))
+      [[unlikely]] {
     const bool is_over = now.mono_us > asked.came_us + core_.config.request_timeout_ms * 1000ULL;
     return is_over || turns_.is_full() ? refuse(asked.from, asked.id, FetchStatus::kOverloaded)
                                        : wait_for_turn(asked, keys, now);
@@ -129,7 +130,7 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   reply.is_told = copy == CopyState::kWhole || copy == CopyState::kArriving;
   reply.status = copy == CopyState::kWhole ? FetchStatus::kOk : FetchStatus::kFilling;
   reply.rounds = core_.rounds(partition);
-  std::vector<std::string> records;  // encoding one gives up the one before
+  std::vector<Value> records;  // encoding one gives up the one before
   boost::container::small_vector<LookReply::Held, 1> told(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     told[i].is_same = held[i].digest() == asked.digests[i];
@@ -137,7 +138,8 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
       records.reserve(keys.size());
       held[i].take_full_state();
       const std::string_view record = core_.ports.encode(keys[i], held[i].state);
-      told[i].record = keys.size() == 1 ? record : std::string_view(records.emplace_back(record));
+      told[i].record =
+          keys.size() == 1 ? record : records.emplace_back(Value::kept(record)).bytes();
     }
   }
   reply.held = {told.data(), told.size()};
@@ -158,7 +160,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     return fail(from, message.id);
   }
   Writing& writing = writes_.make();
-  writing.kept.keep(from, message, core_.large);
+  writing.kept.keep(from, message);
   loads_.wait(keys, [this, id = writing.id](LoadStatus later_status, KeyLoads::Keys of,
                                             std::span<HeldKey> held_then, Now later) {
     Writing* waited = writes_.find(id);
@@ -169,7 +171,6 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     if (later_status != LoadStatus::kLoaded) {
       fail(kept.from, kept.message().id);
     } else if (may_store(kept.from, kept.message())) {
-      kept.take_up(core_.large);
       store(kept.from, kept.message(), of, held_then, later);
     }
     writes_.free(*waited);
@@ -237,7 +238,8 @@ ReplicateAck LookReplica::check(NodeId from, const LookedWrite& message) {
   ReplicateAck ack;
   ack.id = message.id;
   const KeyRef& first = message.entries.front().key;
-  if (!core_.has_cluster() || !are_of_one_partition(keys_of(message.entries))) {
+  if (!core_.has_cluster() || core_.awaits_time() ||
+      !are_of_one_partition(keys_of(message.entries))) {
     ack.status = AckStatus::kBehind;
   } else if (const auto agreed = replica_.agreement(from, first.partition, message.epoch);
              agreed != Replica::Agreement::kSame) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "replication/types/packing.h"
@@ -11,6 +12,13 @@ namespace kindred {
 namespace {
 
 constexpr uint8_t kProposalFormat = 1;
+/// The same, but that some entries' records are empty there. These are the siblings before the
+/// last, in their order: so none of them is copied.
+constexpr uint8_t kFormatWithLarge = 2;
+
+bool lies_beside(const RangeEntry& entry) {
+  return entry.record.size() >= kLargeValueBytes;
+}
 
 template <typename T, typename PutOne>
 void put_all(std::string* out, std::span<const T> all, PutOne put_one) {
@@ -34,7 +42,8 @@ State record_of(const Proposal& proposal) {
   std::string* const out = &bytes;
   const auto put_number = [out](uint64_t number) { put(out, number); };
   const VoteCount& count = proposal.count;
-  put(out, kProposalFormat);
+  const auto beside = static_cast<Stamp>(std::ranges::count_if(proposal.entries, lies_beside));
+  put(out, beside == 0 ? kProposalFormat : kFormatWithLarge);
   for (const uint64_t number :
        {proposal.id, proposal.epoch, proposal.rounds.committed, proposal.rounds.clean, count.guards,
         count.declined, count.ayes, count.noes}) {
@@ -51,7 +60,7 @@ State record_of(const Proposal& proposal) {
     put(out, entry.key.slot);
     put(out, entry.key.partition);
     put_bytes(out, entry.key.key);
-    put_bytes(out, entry.record);
+    put_bytes(out, lies_beside(entry) ? std::string_view() : entry.record);
   });
   put_all(out, proposal.follows, put_number);
   put_all(out, proposal.bases, [out](const Basis& basis) {
@@ -61,22 +70,32 @@ State record_of(const Proposal& proposal) {
   });
   State record;
   record.context.raise(proposal.dot.actor, proposal.dot.stamp);
-  Sibling& only = record.siblings.emplace_back();
-  only.dot = proposal.dot;
-  only.value = Value::copied(bytes);
+  const auto add = [&](Value value) {
+    const Stamp stamp = proposal.dot.stamp - beside + record.siblings.size();
+    Sibling& sibling = record.siblings.emplace_back();
+    sibling.dot = {stamp, proposal.dot.actor};
+    sibling.value = std::move(value);
+  };
+  for (const RangeEntry& entry : proposal.entries) {
+    if (lies_beside(entry)) {
+      add(Value::kept(entry.record));
+    }
+  }
+  add(Value::adopted(std::move(bytes)));
   return record;
 }
 
 std::shared_ptr<const KeptProposal> read_proposal(const State& record) {
-  if (record.siblings.size() != 1) {
+  if (record.siblings.empty()) {
     return nullptr;
   }
-  Taker taker(record.siblings.front().value.bytes());
+  Taker taker(record.siblings.back().value.bytes());
   const auto take_number = [&taker] { return taker.take<uint64_t>(); };
   Proposal proposal;
   VoteCount& count = proposal.count;
-  proposal.dot = record.siblings.front().dot;
-  taker.expect(taker.take<uint8_t>() == kProposalFormat);
+  proposal.dot = record.siblings.back().dot;
+  taker.expect(taker.take<uint8_t>() ==
+               (record.siblings.size() == 1 ? kProposalFormat : kFormatWithLarge));
   for (uint64_t* number :
        {&proposal.id, &proposal.epoch, &proposal.rounds.committed, &proposal.rounds.clean,
         &count.guards, &count.declined, &count.ayes, &count.noes}) {
@@ -88,13 +107,17 @@ std::shared_ptr<const KeptProposal> read_proposal(const State& record) {
     quorum->needed = taker.take<uint8_t>();
   }
   const auto voters = take_all(taker, take_number);
-  const auto entries = take_all(taker, [&taker] {
+  size_t beside = 0;
+  const auto entries = take_all(taker, [&] {
     RangeEntry entry;
     entry.key.hash = taker.take<uint64_t>();
     entry.key.slot = taker.take<uint16_t>();
     entry.key.partition = taker.take<uint16_t>();
     entry.key.key = taker.take_bytes();
     entry.record = taker.take_bytes();
+    if (entry.record.empty() && beside + 1 < record.siblings.size()) {
+      entry.record = record.siblings[beside++].value.bytes();
+    }
     return entry;
   });
   const auto follows = take_all(taker, take_number);

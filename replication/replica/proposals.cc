@@ -101,8 +101,8 @@ void Proposals::store_record(Open& proposal) {
   join(stored.count, proposal.unstored);
   const StoreToken token = counted_id(core_.config.shard_index, IdKind::kProposal, ++stores_);
   const KeyRef& key = *proposal.record;
-  const StoreStatus status = core_.ports.store(key, core_.ports.encode(key, record_of(stored)),
-                                               core_.config.durability, token);
+  const StoreStatus status =
+      core_.ports.store_state(key, record_of(stored), core_.config.durability, token);
   if (status == StoreStatus::kPending && !KINDRED_BUG(guard_not_stored)) {
     proposal.storing = token;
     storing_[token] = stored.dot;

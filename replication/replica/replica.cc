@@ -118,7 +118,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   task.kind = Task::Kind::kReplicate;
   task.from = from;
   task.key.assign(message.key);
-  task.record = core_.large.share(message.record);
+  task.record = Value::kept(message.record);
   task.replicate = message;
   task.replicate.key = task.key.ref();
   task.replicate.record = task.record.bytes();
@@ -210,17 +210,16 @@ StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incomi
   durability = durability_of(durability);
   if (includes(held, incoming.state)) {
     // Nothing new, but the ack says that it is held as safely as was asked: stored again.
-    return core_.commit(key, before, before, core_.ports.encode(key, held), durability, token, now);
+    return core_.commit_state(key, before, held, durability, token, now);
   }
   if (includes(incoming.state, held)) {
     // Equal states are equal bytes: what came is what is kept.
-    return core_.commit(key, before, live_mark(incoming.state),
-                        incoming.is_changed ? core_.ports.encode(key, incoming.state) : record,
-                        durability, token, now);
+    return incoming.is_changed
+               ? core_.commit_state(key, before, incoming.state, durability, token, now)
+               : core_.commit(key, before, live_mark(incoming.state), record, durability, token,
+                              now);
   }
-  const State merged = merge(held, incoming.state);
-  return core_.commit(key, before, live_mark(merged), core_.ports.encode(key, merged), durability,
-                      token, now);
+  return core_.commit_state(key, before, merge(held, incoming.state), durability, token, now);
 }
 
 std::optional<Dot> Replica::missing_basis(const LookedWrite& write, size_t index,
@@ -257,8 +256,7 @@ StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const K
   held.take_full_state();
   State merged = merge(held.state, change);
   merged.context.raise(dot.actor, dot.stamp);
-  return core_.commit(key, live_mark(held.state), live_mark(merged),
-                      core_.ports.encode(key, merged), durability, token, now);
+  return core_.commit_state(key, live_mark(held.state), merged, durability, token, now);
 }
 
 void Replica::apply(NodeId from, const Replicate& message, const State& held, Now now) {
@@ -407,7 +405,6 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
       fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
     }
   } else if (status == LoadStatus::kLoaded && agreed == Agreement::kSame) {
-    core_.large.take_up(task->record);
     if (refuse_unclean(task->from, task->replicate)) {
       // Rounds went on while it waited.
     } else if (is_hint) {
@@ -466,7 +463,13 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     }
     reply.entries = stripped;
   }
+  std::vector<ToldCeiling> ceilings;
   if (TableId::kind_of(reply.id) == IdKind::kFill) {
+    if (reply.done && core_.skills_of(task->from).ceilings) {
+      ceilings = core_.ceilings_above(reply.partition,
+                                      stamp_at_ms(core_.now_ms + ShardCore::kToldAheadMs));
+      reply.ceilings = ceilings;
+    }
     for (const RangeEntry& entry : reply.entries) {
       core_.budget.spend_for_peer(BackgroundWork::kTransfers,
                                   BackgroundBudget::kBytesPerKey + entry.record.size());

@@ -66,9 +66,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   }
   if (is_first && core_.config.has_run_before) {
     look_replica_.proposals().forget_up_to(stamp_at_ms(now.cluster_ms + ShardCore::kToldAheadMs));
-    for (uint32_t p = 0; p < core_.copies.size() && !KINDRED_BUG(start_forgets_told_dots); ++p) {
-      core_.reckon_with_told(static_cast<uint16_t>(p), now.cluster_ms);
-    }
+    core_.reckon_with_start(now);
   }
   bool any_changed = false;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
@@ -249,6 +247,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return coordinator_.batches().on_stored(token, ok, now);
     case IdKind::kLookedWrite:
       return look_replica_.on_stored(token, ok, now);
+    case IdKind::kCeiling:
+      return core_.on_ceilings_stored(token, ok);
     case IdKind::kProposal:
       return look_replica_.proposals().on_stored(token, ok, now);
     case IdKind::kReap:
@@ -344,6 +344,7 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kLateWrite:
     case IdKind::kExpiry:
     case IdKind::kProposal:
+    case IdKind::kCeiling:
       return;  // they load nothing by themselves
   }
 }
@@ -444,12 +445,16 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kLookedWrite:
     case IdKind::kLateWrite:
     case IdKind::kProposal:
+    case IdKind::kCeiling:
       return;  // they read no ranges here
   }
 }
 
 void Shard::tick(Now now) {
   core_.now_ms = now.cluster_ms;
+  if (core_.awaits_time() && core_.knows_time) {
+    core_.reckon_with_clock(now);
+  }
   core_.budget.tick(now.mono_us);
   core_.large_keys.keep_within(core_.config.large_bytes_max);
   look_replica_.late_writes().tick(now);
@@ -487,11 +492,11 @@ bool Shard::may_go() const {
 }
 
 bool Shard::needs_tick() const {
-  return !turns_.idle() || look_replica_.late_writes().active() || !coordinator_.idle() ||
-         look_replica_.proposals().size() != 0 || !scanner_.idle() || fill_.active() ||
-         departure_.active() || sweep_.active() || handoff_.active() || tree_keeper_.active() ||
-         anti_entropy_.active() || waits_.active() || core_.large_keys.may_have_grown() ||
-         (core_.has_cluster() && reaper_.active());
+  return core_.awaits_time() || !turns_.idle() || look_replica_.late_writes().active() ||
+         !coordinator_.idle() || look_replica_.proposals().size() != 0 || !scanner_.idle() ||
+         fill_.active() || departure_.active() || sweep_.active() || handoff_.active() ||
+         tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
+         core_.large_keys.may_have_grown() || (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.

@@ -74,7 +74,7 @@ Outcome ActionRunner::take(const Workspace& key, Link link) {
                        : link == Link::kAnd       ? BitwiseOp::kAnd
                        : link == Link::kXor       ? BitwiseOp::kXor
                                                   : BitwiseOp::kOr;
-  taken_ = Value::copied(combine_bits(op, std::span(both).first(begins ? 1 : 2)));
+  taken_ = Value::taken(combine_bits(op, std::span(both).first(begins ? 1 : 2)));
   return told();
 }
 

@@ -29,10 +29,10 @@ constexpr size_t kIntegersMax = 512;
 /// So much may be told of elements that are picked again and again.
 constexpr uint64_t kPickedBytesMax = uint64_t{64} << 20;
 
-Outcome told(std::string_view bytes) {
+Outcome told(Value bytes) {
   Outcome outcome;
   outcome.has_value = true;
-  outcome.value = Value::copied(bytes);
+  outcome.value = std::move(bytes);
   return outcome;
 }
 
@@ -68,7 +68,7 @@ Outcome find(const ElementRequest& request, const Elements& elements) {
       items.add_missing();
     }
   }
-  return told(items.bytes());
+  return told(items.take());
 }
 
 /// So many different ones, or, where `wanted` is below zero, any so many.
@@ -130,7 +130,7 @@ Outcome page(const ElementRequest& request, const Elements& elements, const Besi
   for (size_t i = 0; i < end; ++i) {
     add_element(&items, request.type, *places[i].second);
   }
-  return told(items.bytes());
+  return told(items.take());
 }
 
 /// Name and value, of a set without the latter.
@@ -193,7 +193,7 @@ Outcome increment_by_float(const ElementRequest& request, State* state, uint64_t
   const std::string sum = format_long_double(number + by);
   const Element changed{name, sum};
   put_elements(state, request.type, {&changed, 1}, now_ms);
-  Outcome outcome = told(sum);
+  Outcome outcome = told(Value::copied(sum));
   outcome.applied = true;
   return outcome;
 }
@@ -350,7 +350,7 @@ Outcome tell_all(uint8_t type, const std::vector<Element>& elements) {
   for (const Element& element : elements) {
     add_element(&items, type, element);
   }
-  return told(items.bytes());
+  return told(items.take());
 }
 
 Outcome run_read(const ElementRequest& request, const State& state, uint64_t now_ms,

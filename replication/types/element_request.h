@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "replication/causal/state.h"
@@ -131,6 +132,8 @@ class ItemWriter {
   void add_missing();
   size_t size() const { return bytes_.size(); }
   std::string_view bytes() const { return bytes_; }
+  /// Owned; nothing is left here.
+  Value take() { return Value::taken(std::exchange(bytes_, {})); }
 
  private:
   std::string bytes_;

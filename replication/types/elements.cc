@@ -132,7 +132,7 @@ Sibling new_element(uint8_t type, const Element& element) {
     return sibling;
   }
   if (type == kTypeSortedSet) {
-    sibling.value = Value::copied(std::string(element.value).append(element.name));
+    sibling.value = Value::taken(std::move(std::string(element.value).append(element.name)));
     return sibling;
   }
   std::string bytes;
@@ -145,7 +145,7 @@ Sibling new_element(uint8_t type, const Element& element) {
     bytes.append(reinterpret_cast<const char*>(&length), sizeof length);
   }
   bytes.append(element.name).append(element.value);
-  sibling.value = Value::copied(bytes);
+  sibling.value = Value::taken(std::move(bytes));
   return sibling;
 }
 

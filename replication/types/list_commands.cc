@@ -20,10 +20,10 @@ using What = ElementRequest::What;
 /// Where elements lie among the siblings; see list_order().
 using Order = std::vector<uint32_t>;
 
-Outcome told_items(const ItemWriter& items) {
+Outcome told_items(ItemWriter&& items) {
   Outcome outcome;
   outcome.has_value = true;
-  outcome.value = Value::copied(items.bytes());
+  outcome.value = items.take();
   return outcome;
 }
 
@@ -39,7 +39,7 @@ Outcome tell_elements(std::span<const uint32_t> meant, const State& state) {
   for (const uint32_t place : meant) {
     items.add(bytes_of_element(state.siblings[place]));
   }
-  return told_items(items);
+  return told_items(std::move(items));
 }
 
 /// Those from place `first` to `last`, both counted from the end where they are below 0 (LRANGE).
@@ -90,7 +90,7 @@ Outcome find(const ElementRequest& request, const State& state, const Order& ord
     items.add(std::to_string(place));
     ++found;
   }
-  return told_items(items);
+  return told_items(std::move(items));
 }
 
 Outcome tell_end(const ElementRequest& request, const State& state, const Order& order) {
@@ -184,7 +184,7 @@ Outcome lend(const ElementRequest& request, State* state, const Order& order, ui
     remove(state, taken);
     const auto away_ms = static_cast<uint64_t>(std::max<int64_t>(request.integer, 0));
     state->siblings.push_back(lent_element(old, now_ms + away_ms));
-    Outcome outcome = told_items(items);
+    Outcome outcome = told_items(std::move(items));
     outcome.applied = true;
     return outcome;
   }

@@ -36,9 +36,7 @@ bool is_no_string(const Sibling* old) {
 
 /// In place of `old`, with its expiry.
 Mutation write_bytes(std::string&& bytes, const Sibling* old) {
-  return write_value(
-      bytes.size() < kLargeValueBytes ? Value::copied(bytes) : Value::adopted(std::move(bytes)),
-      old != nullptr ? old->expire_at_ms : 0);
+  return write_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
 
 void tell_old(Mutation& mutation, const Sibling* old) {

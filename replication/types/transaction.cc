@@ -115,7 +115,7 @@ bool take_outcome(Taker& taker, Outcome* outcome) {
   found.expire_at_ms = taker.take<uint64_t>();
   found.dot = {taker.take<Stamp>(), 1};
   found.type = taker.take<uint8_t>();
-  const Value value = Value::copied(taker.take_bytes());
+  const Value value = Value::kept(taker.take_bytes());
   const bool has_found = (flags & 4U) != 0;
   if (has_found && !outcome->is_answered) {
     found.value = value;
@@ -173,7 +173,7 @@ class ProgramRun {
   void finish(TransactionResult* result) {
     result->outcome.applied = true;
     result->outcome.has_value = true;
-    result->outcome.value = Value::copied(outcomes_);
+    result->outcome.value = Value::taken(std::move(outcomes_));
     for (size_t i = 0; i < keys_.size(); ++i) {
       result->writes[i] =
           versions_ == nullptr ? take_write(i) : versions_->result(i, take_write(i));

@@ -305,21 +305,34 @@ class CombineBits final : public Stages {
         return;
       }
     }
-    result_ = combine_bits(op_, values);
+    std::vector<Value> kept;
+    size_t bytes = 0;
+    for (const std::string_view value : values) {
+      bytes += kept.emplace_back(Value::kept(value)).size();
+    }
+    const auto combine = [op = op_, kept = std::move(kept)] {
+      std::vector<std::string_view> sources;
+      std::ranges::transform(kept, std::back_inserter(sources), &Value::bytes);
+      return combine_bits(op, sources);
+    };
+    make_value(call, bytes, combine,
+               [this](Call& later, const Value& result) { write_result(later, result); });
+  }
+
+  void write_result(Call& call, const Value& result) {
     Operation write = operation(call, OpKind::kSet, 2);
-    if (result_.empty()) {
+    if (result.size() == 0) {
       pack_change(string_change::Delete{}, &write);
     }
-    write.value = Value::borrowed(result_);
-    ask_one(call, write, [this](Call& answered, std::vector<Outcome>& written) {
+    write.value = result;
+    ask_one(call, write, [size = result.size()](Call& answered, std::vector<Outcome>& written) {
       if (!any_failed(answered, written, false)) {
-        answered.reply().integer(static_cast<int64_t>(result_.size()));
+        answered.reply().integer(static_cast<int64_t>(size));
       }
     });
   }
 
   BitwiseOp op_;
-  std::string result_;
 };
 
 void run_setbit(Call& call) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <deque>
 #include <limits>
+#include <memory>
+#include <utility>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
@@ -10,22 +12,79 @@
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
 #include "server/commands/options.h"
+#include "server/commands/stages.h"
 
 namespace kindred {
 
-Operation request_operation(const KeyRef& key, const ElementRequest& request, std::string* bytes) {
-  *bytes = encode_request(request);
+namespace {
+
+Operation operation_of(const KeyRef& key, const ElementRequest& request, Value packed) {
   Operation operation;
   operation.key = key;
   operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
   operation.modification = request.writes() ? Modification::kElements : Modification::kNone;
   operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
-  operation.value = Value::borrowed(*bytes);
+  operation.value = std::move(packed);
   return operation;
+}
+
+/// A write of a large element: its request is packed on another thread.
+class PackThenWrite final : public Stages {
+ public:
+  PackThenWrite(const ElementRequest& request, OutcomeRenderer render, size_t key_index)
+      : owned_(std::make_shared<Owned>(request)), render_(render), key_index_(key_index) {
+    for (std::string_view& argument : owned_->request.arguments) {
+      argument = owned_->arguments.emplace_back(Value::kept(argument)).bytes();
+    }
+  }
+
+ private:
+  struct Owned {
+    explicit Owned(ElementRequest of) : request(std::move(of)) {}
+    ElementRequest request;
+    std::vector<Value> arguments;
+  };
+
+  void begin(Call& call) override {
+    make_value(
+        call, kAsideBytesMin, [owned = owned_] { return encode_request(owned->request); },
+        [this](Call& later, const Value& packed) {
+          ask_one(later,
+                  operation_of(later.session().key(arg(key_index_)), owned_->request, packed),
+                  [this](Call& answered, std::vector<Outcome>& outcomes) {
+                    render_(answered, outcomes.front());
+                  });
+        });
+  }
+
+  std::shared_ptr<Owned> owned_;
+  OutcomeRenderer render_;
+  size_t key_index_;
+};
+
+/// Not the commands of a stream's groups: their replies read the request in the slot.
+bool is_slow_to_pack(Call& call, const ElementRequest& request) {
+  const auto is_large = [](std::string_view argument) { return argument.size() >= kAsideBytesMin; };
+  return std::ranges::any_of(request.arguments, is_large) && request.writes() &&
+         (request.type != kTypeStream || call.spec().id == CommandId::kXadd) && call.may_wait() &&
+         !call.session().transaction().has_answer() && call.slot().task == nullptr;
+}
+
+}  // namespace
+
+Operation request_operation(const KeyRef& key, const ElementRequest& request, std::string* bytes) {
+  *bytes = encode_request(request);
+  return operation_of(key, request, Value::borrowed(*bytes));
 }
 
 void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
                     size_t key_index) {
+  if (is_slow_to_pack(call, request)) [[unlikely]] {
+    if (!call.must_be_alone(0)) {
+      call.start(std::make_unique<PackThenWrite>(request, render, key_index));
+    }
+    return;
+  }
   call.submit(request_operation(call.key(key_index), request, &call.slot().key), render);
 }
 

@@ -70,6 +70,17 @@ class CheckThenRun final : public Stages {
   std::vector<WatchedKey> watched_;
 };
 
+/// With the names of its keys, for another thread. Recorded actions own their values.
+struct OwnedProgram {
+  explicit OwnedProgram(TransactionProgram of) : program(std::move(of)) {
+    for (TransactionProgram::Key& key : program.keys) {
+      key.ref.key = names.emplace_back(Value::copied(key.ref.key)).bytes();
+    }
+  }
+  TransactionProgram program;
+  std::vector<Value> names;
+};
+
 /// EXEC of a queue on keys of one partition, the watched ones among them: one read-modify-write,
 /// which the first healthy primary carries out if the watched keys are still as WATCH saw them.
 class RunAsOne final : public Stages {
@@ -82,14 +93,24 @@ class RunAsOne final : public Stages {
  private:
   void begin(Call& call) override {
     name_keys();
-    const std::string program = encode_program(program_);
+    const size_t bytes = call.session().transaction().queued_bytes();
+    if (bytes < kAsideBytesMin) {
+      return send(call, Value::taken(encode_program(program_)));
+    }
+    const auto owned = std::make_shared<OwnedProgram>(program_);
+    make_value(
+        call, bytes, [owned] { return encode_program(owned->program); },
+        [this](Call& later, const Value& program) { send(later, program); });
+  }
+
+  void send(Call& call, const Value& program) {
     Operation request;
     request.kind = OpKind::kModify;
     request.modification = Modification::kTransaction;
     request.key = program_.keys.front().ref;
     key_ = request.key.key;
     request.key.key = key_;
-    request.value = Value::borrowed(program);
+    request.value = program;
     request.quorum = quorum_of_actions(call.hub(), request.key, program_.actions);
     ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
       tell(answered, outcomes.front());
@@ -188,7 +209,7 @@ class KeyFinder {
   }
 
   KeysOfTransaction find(const Transaction& transaction, uint8_t database) {
-    transaction.for_each([&](const CommandSpec& spec, const std::vector<std::string>& args) {
+    transaction.for_each([&](const CommandSpec& spec, std::span<const std::string_view> args) {
       if (spec.id == CommandId::kSelect) {
         const int64_t number = parse_int64(args[1]).value_or(-1);
         database = number >= 0 && number < kDatabases ? static_cast<uint8_t>(number) : database;

@@ -61,7 +61,11 @@ class AskListeners final : public Task {
   AskListeners(Call& call, Question::Kind kind, std::span<const std::string_view> words)
       : question_{kind,
                   kind_of(call.spec().id) == ListenKind::kShardChannel,
-                  {words.begin(), words.end()}} {}
+                  {words.begin(), words.end() - (kind == Question::Kind::kPublish ? 1 : 0)}} {
+    if (kind == Question::Kind::kPublish) {
+      question_.add_message(words.back());
+    }
+  }
 
   void start(Call& call) override {
     Question asked = question_.kind == Question::Kind::kListeners

@@ -7,6 +7,7 @@
 #include "protocol/rdb/payload.h"
 #include "replication/types/bitfield.h"
 #include "server/commands/options.h"
+#include "server/commands/stages.h"
 
 namespace kindred {
 
@@ -57,6 +58,37 @@ void tell_results(const Outcome& outcome, Call& call) {
   write_results(results, call.reply());
 }
 
+/// DUMP of a large value.
+class TellPayload final : public Stages {
+ public:
+  TellPayload(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
+
+  bool holds_arguments() const override { return false; }
+  void begin(Call& call) override {
+    make_value(
+        call, contents_.size(),
+        [type = type_, contents = contents_] {
+          return rdb::encode_payload(type, contents.bytes());
+        },
+        [](Call& later, const Value& payload) { later.reply().bulk(payload.bytes()); });
+  }
+
+ private:
+  uint8_t type_;
+  Value contents_;
+};
+
+void tell_payload(Call& call, const Outcome& outcome) {
+  const auto type = static_cast<uint8_t>(outcome.integer);
+  if (outcome.value.size() < kAsideBytesMin || !call.may_wait()) {
+    return call.reply().bulk(rdb::encode_payload(type, outcome.value.bytes()));
+  }
+  auto task = std::make_unique<TellPayload>(type, Value::kept(outcome.value.bytes()));
+  TellPayload& telling = *task;
+  call.slot().task = std::move(task);
+  telling.begin(call);
+}
+
 void tell_answer(Call& call, Outcome& outcome) {
   StringQuestion question;
   static_cast<void>(decode_question(call.slot().key, &question));  // made by ask_string()
@@ -74,9 +106,7 @@ void tell_answer(Call& call, Outcome& outcome) {
     case StringQuestion::What::kEncoding:
       return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
     case StringQuestion::What::kContents:
-      return outcome.has_value ? call.reply().bulk(rdb::encode_payload(
-                                     static_cast<uint8_t>(outcome.integer), outcome.value.bytes()))
-                               : call.reply().null();
+      return outcome.has_value ? tell_payload(call, outcome) : call.reply().null();
     default:
       return call.reply().integer(outcome.integer);
   }

@@ -65,6 +65,22 @@ void Stages::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   }
 }
 
+void Stages::make_value(Call& call, size_t bytes, std::function<std::string()> make,
+                        std::function<void(Call& call, const Value& made)> next) {
+  if (bytes < kAsideBytesMin || !call.may_wait()) {
+    return next(call, Value::taken(make()));
+  }
+  const auto made = std::make_shared<Value>();
+  next_ = [made, next = std::move(next)](Call& later, std::vector<Outcome>&) {
+    next(later, *made);
+  };
+  call.run_aside([made, make = std::move(make)] { *made = Value::taken(make()); });
+}
+
+void Stages::number_done(Call& call, uint64_t) {
+  go_on(call);
+}
+
 /// Answers may come within the call that asks, thousands of times in turn: so this is a loop.
 void Stages::go_on(Call& call) {
   if (is_over_ != nullptr) {

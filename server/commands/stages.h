@@ -25,8 +25,9 @@ class Stages : public Task {
   }
   void start(Call& call) final;
   [[nodiscard]] bool record(Call& call) final;
-  bool holds_arguments() const final { return true; }
+  bool holds_arguments() const override { return true; }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
+  void number_done(Call& call, uint64_t number) override;
 
  protected:
   using Next = std::function<void(Call& call, std::vector<Outcome>& outcomes)>;
@@ -49,6 +50,10 @@ class Stages : public Task {
   void ask_one(Call& call, const Operation& operation, Next next) {
     ask_all(call, {&operation, 1}, std::move(next));
   }
+  /// A stage that copies about `bytes`: `next` gets what `make` returned. Where they are many that
+  /// runs on another thread, so it owns all that it uses.
+  void make_value(Call& call, size_t bytes, std::function<std::string()> make,
+                  std::function<void(Call& call, const Value& made)> next);
   /// Writes the error of the first outcome that is none of kOk and returns true. `some_written`: of
   /// the whole command it can no longer be said that nothing was applied.
   [[nodiscard]] static bool any_failed(Call& call, std::span<const Outcome> outcomes,

@@ -52,7 +52,7 @@ void tell_value(Call& call, Outcome& outcome) {
     return;
   }
   if (outcome.has_value) {
-    call.reply_value(outcome.value);
+    call.reply().bulk(outcome.value.bytes());
   } else {
     call.reply().null();
   }
@@ -67,9 +67,7 @@ void tell_string(Call& call, Outcome& outcome) {
       call.reply().null();
       return;
     case StringRead::kFound:
-      value.size() < kLargeValueBytes
-          ? call.reply().bulk(value)
-          : call.reply_value(found_sibling(outcome, call.now_ms())->value);
+      call.reply().bulk(value);
       return;
   }
 }
@@ -97,7 +95,7 @@ class GetMany final : public Gather {
     reply.array(values_.size());
     for (const Found& found : values_) {
       if (found.found) {
-        call.reply_value(found.value);
+        call.reply().bulk(found.value.bytes());
       } else {
         reply.null();
       }

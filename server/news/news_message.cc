@@ -57,8 +57,10 @@ void write(ByteWriter& writer, const PollAsk& ask) {
   writer.boolean(ask.question.of_shard_channels);
   writer.varint(ask.question.number);
   writer.varint(ask.question.words.size());
+  const size_t large_bytes = ask.question.large_message.size();
   for (const std::string& word : ask.question.words) {
-    writer.sized(word);
+    large_bytes != 0 && &word == &ask.question.words.back() ? writer.varint(large_bytes)
+                                                            : writer.sized(word);
   }
 }
 
@@ -125,7 +127,9 @@ PollAsk read_ask(ByteReader& reader) {
   PollAsk ask{reader.u64(),
               {static_cast<Question::Kind>(reader.u8()), reader.boolean(), {}, reader.varint()}};
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    ask.question.words.push_back(read_word(reader));
+    ask.question.kind == Question::Kind::kPublish&& left == 1
+        ? ask.question.add_message(reader.sized())
+        : ask.question.words.push_back(read_word(reader));
   }
   if (!has_its_words(ask.question)) {
     reader.fail();

@@ -54,6 +54,7 @@ struct PollAnswer {
 using NewsMessage = std::variant<ChangeReport, PollAsk, PollAnswer>;
 
 /// Payloads of frames of kind kPublication, whose first byte tells them from plain publications.
+/// A question's `large_message` is left out: it is to be sent behind these bytes.
 [[nodiscard]] std::string encode_news(const NewsMessage& message);
 /// Nothing for anything else, or malformed.
 [[nodiscard]] std::optional<NewsMessage> decode_news(std::string_view bytes);

@@ -23,7 +23,9 @@ void Polls::ask(Question question, Scope scope, uint64_t deadline_ms, Done done)
   for (const NewsPeer& peer : peers_) {
     const bool is_asked = goes_out && peer.is_up && peer.takes_news;
     if (is_asked) {
-      ports_.send_news(peer.id, message);
+      question.large_message.size() == 0
+          ? ports_.send_news(peer.id, message)
+          : ports_.send_large_news(peer.id, message, question.large_message);
     }
     if (is_asked && scope == Scope::kCluster && !silent_.contains(peer.id)) {
       poll.awaited.push_back(peer.id);

@@ -17,6 +17,10 @@ class PollPorts {
   virtual ~PollPorts() = default;
   /// `message`: of encode_news(). May be lost.
   virtual void send_news(NodeId to, std::string_view message) = 0;
+  /// The same for a message whose last bytes are many, and owned.
+  virtual void send_large_news(NodeId to, std::string_view begin, const Value& rest) {
+    send_news(to, std::string(begin).append(rest.bytes()));
+  }
   /// `done` gets the sum over this node's workers, never within the call.
   virtual void ask_workers(Question question, std::function<void(Tally)> done) = 0;
 };

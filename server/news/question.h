@@ -3,7 +3,10 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
+
+#include "replication/causal/value.h"
 
 namespace kindred {
 
@@ -24,6 +27,17 @@ struct Question {
   bool of_shard_channels = false;
   std::vector<std::string> words = {};
   uint64_t number = 0;
+  Value large_message = {};  // of kPublish, in place of its last word, which is empty then; owned
+
+  std::string_view message() const {
+    return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());
+  }
+  /// Of kPublish, behind its channel.
+  void add_message(std::string_view bytes) {
+    const bool is_large = bytes.size() >= kLargeValueBytes;
+    large_message = is_large ? Value::copied(bytes) : Value();
+    words.emplace_back(is_large ? std::string_view() : bytes);
+  }
   friend bool operator==(const Question&, const Question&) = default;
 };
 

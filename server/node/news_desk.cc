@@ -79,7 +79,7 @@ void NewsDesk::tell_older_peers(const Question& publish) {
   for (const NewsPeer& peer : peers_) {
     if (peer.is_up && !peer.takes_news) {
       outlets_.send(peer.id, encode_publication(
-                                 {publish.of_shard_channels, publish.words[0], publish.words[1]}));
+                                 {publish.of_shard_channels, publish.words[0], publish.message()}));
     }
   }
 }
@@ -92,7 +92,9 @@ void NewsDesk::tell_changes(Changes changes) {
 
 bool NewsDesk::receive(NodeId from, std::string_view payload) {
   if (Publication plain; decode_publication(payload, &plain)) {
-    ask_workers({Question::Kind::kPublish, plain.to_shard_channel, {plain.channel, plain.message}},
+    ask_workers({Question::Kind::kPublish,
+                 plain.to_shard_channel,
+                 {std::string(plain.channel), std::string(plain.message)}},
                 [](const Tally&) {});
     return true;
   }

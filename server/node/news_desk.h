@@ -20,6 +20,8 @@ class NewsDesk final : private PollPorts, private ChangeFeedPorts {
   struct Outlets {
     /// The payload of a frame of kind kPublication.
     std::function<void(NodeId to, std::string_view payload)> send;
+    /// The same in two pieces, of which the second is large.
+    std::function<void(NodeId to, std::string_view begin, const Value& rest)> send_large;
     /// See ChangeFeedPorts.
     std::function<void(uint32_t classes)> adopt_classes;
   };
@@ -47,6 +49,9 @@ class NewsDesk final : private PollPorts, private ChangeFeedPorts {
   void keep_ticking();
 
   void send_news(NodeId to, std::string_view message) override { outlets_.send(to, message); }
+  void send_large_news(NodeId to, std::string_view begin, const Value& rest) override {
+    outlets_.send_large(to, begin, rest);
+  }
   void ask_workers(Question question, std::function<void(Tally)> done) override;
   void deliver(Changes changes) override { post_changes(std::move(changes), /*with_keys=*/true); }
   void gather(uint32_t wanted) override;

@@ -407,7 +407,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .waits = (known & capability::kWaits) != 0,
                               .hyperloglogs = (known & capability::kHyperLogLogs) != 0,
                               .changes = (known & capability::kChanges) != 0,
-                              .proposals = (known & capability::kProposals) != 0});
+                              .proposals = (known & capability::kProposals) != 0,
+                              .ceilings = (known & capability::kCeilings) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from.peer_address);
       }

@@ -16,6 +16,9 @@ void Node::open_news() {
     encode_frame(FrameKind::kPublication, origin(), payload, &frame);
     send_frame(to, frame);
   };
+  outlets.send_large = [this](NodeId to, std::string_view begin, const Value& rest) {
+    send_large(to, large_frame_of(FrameKind::kPublication, origin(), begin, rest));
+  };
   outlets.adopt_classes = [this](uint32_t classes) {
     if (classes == config_->notify_events) {
       return;

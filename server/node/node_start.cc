@@ -38,6 +38,13 @@ std::string advice_on_damaged_files(const ClusterDocument* document) {
                "docs/disks.md)";
 }
 
+std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
+  Value value = Value::traced(bytes);
+  // The engine counts the value alone, so it is to keep little else alive.
+  const bool is_kept = value.is_owned() && value.block_bytes() <= bytes.size() + bytes.size() / 8;
+  return is_kept ? std::make_shared<const Value>(std::move(value)) : nullptr;
+}
+
 }  // namespace
 
 // On a storage thread, which gives way to the workers here.
@@ -87,6 +94,7 @@ std::string Node::open_engines() {
     options.settings = config_->engine_settings;
     options.host_layout = kHostLayout;
     options.on_progress = [this](const plugins::Progress& progress) { between_pieces(progress); };
+    options.keep_value = keep_large_value;
     struct stat found {};
     situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
     error = open_engine(i, options);

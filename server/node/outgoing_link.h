@@ -245,6 +245,9 @@ class PeerLinks::Outgoing final : public TcpHandler {
       owner_.events_.key_moves(frame.key_hash);
       may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin;
     }
+    if (!large_.is_ready()) {
+      return;
+    }
     std::string part;
     large_.next_part(&part);
     append(part);

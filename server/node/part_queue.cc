@@ -9,6 +9,25 @@ void PartQueue::push(LargeFrame frame) {
   frames_.push_back(std::move(frame));
 }
 
+bool PartQueue::is_ready() {
+  LargeFrame& frame = frames_.front();
+  if (front_summed_to_ == frame.size()) {
+    return true;
+  }
+  if (front_summed_to_ == 0) {
+    front_hash_ = std::make_unique<HashStream>();
+    front_summed_to_ = kFrameSummedFrom;
+  }
+  const std::string_view piece = frame.from(front_summed_to_).substr(0, kPartBytes);
+  front_hash_->add(piece);
+  front_summed_to_ += piece.size();
+  if (front_summed_to_ < frame.size()) {
+    return false;
+  }
+  store_frame_checksum(front_hash_->value(), frame.begin.data());
+  return true;
+}
+
 void PartQueue::next_part(std::string* part) {
   const LargeFrame& frame = frames_.front();
   FrameHeader header;
@@ -55,6 +74,7 @@ void PartQueue::clear() {
 
 void PartQueue::pop_front() {
   frames_.pop_front();
+  front_summed_to_ = 0;
   front_sent_bytes_ = 0;
   front_kept_bytes_ = 0;
   is_front_repeated_ = false;

@@ -2,9 +2,11 @@
 
 #include <cstddef>
 #include <deque>
+#include <memory>
 #include <string>
 
 #include "protocol/peer/large_frame.h"
+#include "protocol/record/hash_stream.h"
 
 namespace kindred {
 
@@ -17,7 +19,10 @@ class PartQueue {
   /// Of all frames, not handed out yet.
   size_t waiting_bytes() const { return waiting_bytes_; }
 
-  /// Replaces `part` by the frame that carries the next piece. Not where empty().
+  /// The first frame's checksum is computed a piece at a time, before any of it leaves. False:
+  /// this call did a piece, and more are to do. Not where empty().
+  [[nodiscard]] bool is_ready();
+  /// Replaces `part` by the frame that carries the next piece. Only where is_ready().
   void next_part(std::string* part);
 
   /// The other side has the first frame up to there: the next part says so, and the one after it
@@ -35,6 +40,8 @@ class PartQueue {
   void pop_front();
 
   std::deque<LargeFrame> frames_;
+  std::unique_ptr<HashStream> front_hash_;
+  size_t front_summed_to_ = 0;
   size_t front_sent_bytes_ = 0;
   size_t front_kept_bytes_ = 0;  // by the other side
   bool is_front_repeated_ = false;

@@ -52,8 +52,7 @@ void PeerLinks::send(const Address& to, std::string_view frame) {
   if (frame.size() <= kPartBytes) {
     return link_to(to).send(frame);
   }
-  const auto copy = std::make_shared<const std::string>(frame);
-  send_large(to, {copy, *copy, Value{}, {}, first_message_id(*copy)});
+  send_large(to, large_frame_of(Value::kept(frame)));
 }
 
 void PeerLinks::send_large(const Address& to, LargeFrame frame) {

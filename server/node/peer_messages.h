@@ -31,13 +31,15 @@ inline constexpr uint64_t kChanges = 2048;      // takes LookedWrite::follows
 inline constexpr uint64_t kNews = 8192;  // takes NewsMessage, and knows databases and Regrouping
 inline constexpr uint64_t kProposals = 16384;  // takes Proposal and Votes
 inline constexpr uint64_t kResumes = 32768;    // takes frames of kinds kPartsKept and kPartsSkipped
+inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceilings
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
     capability::kPubsub | capability::kBackups | capability::kLarge | capability::kLooks |
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
-    capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes;
+    capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
+    capability::kCeilings;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

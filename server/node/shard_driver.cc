@@ -112,7 +112,6 @@ bool ShardDriver::deliver_storage() {
 
 void ShardDriver::flush() {
   store_.flush();
-  last_frame_ = LargeFrame();
   for (PeerOutput& output : outputs_) {
     if (output.builder.message_count() > 0) {
       finish_frame(output);
@@ -122,9 +121,6 @@ void ShardDriver::flush() {
 }
 
 void ShardDriver::finish_frame(PeerOutput& output) {
-  if (output.builder.size_bytes() > kPartBytes) {
-    return deliver_large(output.node, output.builder.finish_shared(origin_));
-  }
   outlet_.deliver_frame(output.node, output.builder.finish(origin_));
   output.builder.clear();
 }
@@ -148,9 +144,6 @@ std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
   if (has_large_value(state)) [[unlikely]] {
     large_key_hash_ = key.hash;
     return large_records_.encode(key, state);
-  }
-  if (last_frame_.owner != nullptr) {
-    last_frame_ = LargeFrame();  // its record may lie where this one will
   }
   return encode_record_in(key, state, &record_);
 }
@@ -178,7 +171,8 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
                                      StoreToken token) {
   const size_t bytes = state_bytes_max(state);
   if (bytes <= kLargeRecordBytes || !has_large_value(state) ||
-      !large_records_.find(key, state).empty()) {
+      !large_records_.find(key, state).empty() ||
+      (key.hint_for == 0 && !is_slow_to_encode(key, state))) {
     return store(key, encode(key, state), durability, token);
   }
   if (!has_room_for(bytes)) {
@@ -218,7 +212,10 @@ void ShardDriver::quarantine(const KeyRef& key) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
   }
-  if ((may_be_large(message) && send_large(to, message)) || builder_for(to).append(message)) {
+  if (may_be_large(message)) [[unlikely]] {
+    return send_large(to, message);
+  }
+  if (builder_for(to).append(message)) {
     return;
   }
   send_gathered(to);  // the frame is full

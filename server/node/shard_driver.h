@@ -28,7 +28,7 @@ class ShardOutlet {
   virtual void deliver_wake(MessageId wait) = 0;
   /// A sealed frame of a turn's messages to `to`; the bytes hold during the call.
   virtual void deliver_frame(NodeId to, std::string_view frame) = 0;
-  /// The same for one above kPartBytes, which holds one message.
+  /// The same for a large one, which holds one message.
   virtual void deliver_large(NodeId to, LargeFrame frame) = 0;
   /// See LargeRecordPorts.
   virtual uint64_t moved_us(MessageId id) const = 0;
@@ -101,8 +101,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
 
   std::string_view encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool decode(const KeyRef& key, std::string_view record, State* state) override;
-  [[nodiscard]] Value share(std::string_view bytes) override;
-  void take_up(const Value& kept) override;
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
@@ -117,6 +115,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void send(NodeId to, const Message& message) override;
   uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
   [[nodiscard]] bool has_room_for(size_t bytes) override;
+  [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool runs_aside() const override { return true; }
   void run_aside(Aside&& work) override;
   void take_up_made(uint64_t key_hash, const Value& record) override {
@@ -160,9 +159,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void note_large(NodeId from, const Message& message);
   StoreStatus note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
                                size_t bytes);
-  void deliver_large(NodeId to, LargeFrame frame);
   void send_gathered(NodeId to);
-  [[nodiscard]] bool send_large(NodeId to, const Message& message);
+  void send_large(NodeId to, const Message& message);
 
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override;
   void stored(StoreToken token, bool ok) override;
@@ -187,9 +185,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   std::string record_;
   std::string change_;
   LargeRecords& large_records_;  // the store's
-  /// The last large write sent in this turn.
-  Replicate last_write_;
-  LargeFrame last_frame_;
   uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
   LargeWork large_work_;
   std::vector<StoreToken> waiting_scans_;

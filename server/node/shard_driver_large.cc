@@ -4,6 +4,7 @@
 
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/record.h"
+#include "protocol/record/state_bytes.h"
 #include "server/node/shard_driver.h"
 
 namespace kindred {
@@ -13,19 +14,10 @@ namespace {
 /// A shorter frame has left before anybody wonders what became of its key.
 constexpr size_t kToldFrameBytes = size_t{4} << 20;
 
-/// Within one turn, where the same bytes lie at the same place.
-bool is_same(const Replicate& a, const Replicate& b) {
-  return a.id == b.id && a.epoch == b.epoch && a.rounds == b.rounds && a.key.key == b.key.key &&
-         a.key.hint_for == b.key.hint_for && a.record.data() == b.record.data() &&
-         a.record.size() == b.record.size() && a.durability == b.durability &&
-         a.is_repair == b.is_repair;
-}
-
 }  // namespace
 
 bool ShardDriver::receive_large(NodeId from, const Frame& frame,
                                 const boost::intrusive_ptr<ByteBlock>& assembled) {
-  large_records_.add(Value::shared(assembled, frame.payload));
   if (frame.header.message_count != 1) {
     return receive_frame(from, frame);
   }
@@ -45,7 +37,7 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
     receive(from, request);
   } else if (const auto* told = std::get_if<PassOnReply>(message); told && told->outcome) {
     Outcome outcome = *told->outcome;
-    large_records_.share_strings(&outcome.state);
+    share_strings(&outcome.state);
     PassOnReply reply = *told;
     reply.outcome = &outcome;
     receive(from, reply);
@@ -55,23 +47,13 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
   return true;
 }
 
-Value ShardDriver::share(std::string_view bytes) {
-  return large_records_.share(bytes);
-}
-
-void ShardDriver::take_up(const Value& kept) {
-  if (kept.size() >= kLargeValueBytes) {
-    large_records_.add(kept);
-  }
-}
-
 [[gnu::noinline]] StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
                                                        Durability durability, StoreToken token) {
   if (!has_room_for(record.size())) {
     return StoreStatus::kFailed;
   }
-  return note_large_store(key, store_.store_owned(key, share(record), durability, token), token,
-                          record.size());
+  return note_large_store(key, store_.store_owned(key, Value::kept(record), durability, token),
+                          token, record.size());
 }
 
 StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
@@ -105,41 +87,35 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
 }
 
-/// False where it has no large load that could be sent as it lies.
-[[gnu::noinline]] bool ShardDriver::send_large(NodeId to, const Message& message) {
-  Value load = load_of(message);
-  if (load.size() <= kPartBytes) {
-    return false;
-  }
+[[gnu::noinline]] void ShardDriver::send_large(NodeId to, const Message& message) {
   const auto* write = std::get_if<Replicate>(&message);
-  const bool fits = write != nullptr ? load.size() <= kRecordBytesMax
+  const bool fits = write != nullptr ? write->record.size() <= kRecordBytesMax
                                      : message_bytes_max(message) <= kFramePayloadBytesMax;
   if (!fits || !can_be_sent(message)) {
     ++dropped_messages_;
-    return true;
+    return;
   }
-  const auto make_frame = [&] {
-    return large_frame_of(message, load.is_owned() ? load : share(load.bytes()), origin_);
-  };
-  if (write == nullptr) {
+  if (write != nullptr) {
+    outlet_.note_moved(write->id);
+  } else {
     send_gathered(to);
-    deliver_large(to, make_frame());
-    return true;
   }
-  // All peers that a write goes to share one frame.
-  if (last_frame_.owner == nullptr || !is_same(*write, last_write_)) {
-    last_frame_ = make_frame();
-    last_write_ = *write;
-  }
-  outlet_.note_moved(write->id);
-  deliver_large(to, last_frame_);
-  return true;
-}
-
-void ShardDriver::deliver_large(NodeId to, LargeFrame frame) {
+  LargeFrame frame = large_frame_of(message, origin_);
   frame.key_hash = frame.size() >= kToldFrameBytes ? large_key_hash_ : 0;
   outlet_.key_moves(frame.key_hash);
+  if (frame.size() <= kPartBytes) {
+    // It only might have been large, and keeps its place among the small ones.
+    FrameHeader header;
+    static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
+    seal_frame(header, frame.begin.data());
+    return outlet_.deliver_frame(to, frame.begin);
+  }
   outlet_.deliver_large(to, std::move(frame));
+}
+
+bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
+  return state_bytes_max(state) >= kAsideBytesMin && !can_be_made_in_place(state) &&
+         large_records_.find(key, state).empty();
 }
 
 bool ShardDriver::has_room_for(size_t bytes) {
@@ -147,22 +123,22 @@ bool ShardDriver::has_room_for(size_t bytes) {
 }
 
 void ShardDriver::run_aside(Aside&& work) {
-  const auto record = std::make_shared<Value>();
   const uint64_t key_hash = work.key_hash;
   large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us, key_hash);
   outlet_.key_moves(key_hash);
   outlet_.run_aside(
-      [record, key_hash, compute = std::move(work.compute)] {
-        KeyRef key;
-        key.hash = key_hash;
-        if (const State state = compute(); !state.never_written()) {
-          *record = encode_large_record(key, state);
-        }
+      [compute = std::move(work.compute)] {
+        compute([](uint64_t hash, const State& state) {
+          KeyRef key;
+          key.hash = hash;
+          return encode_large_record(key, state);
+        });
       },
-      [this, record, key_hash, then = std::move(work.then)] {
+      [this, key_hash, then = std::move(work.then)] {
         large_work_.end(LargeWork::kAnybody, key_hash);
         outlet_.key_moves(key_hash);
-        then(std::move(*record), outlet_.now());
+        large_key_hash_ = key_hash;
+        then(outlet_.now());
       });
 }
 

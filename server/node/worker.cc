@@ -28,10 +28,11 @@ bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
 /// What was synced is there when an engine comes back from trouble; the rest need not be, and then
 /// it takes another run of the node, whose copies are filled.
 std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
-                                       HeldWrites* held, std::function<void()> wake) {
+                                       HeldWrites* held, std::function<void()> wake,
+                                       DirectStore::RunAside run_aside) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
-    return std::make_unique<DirectStore>(engine, std::move(wake));
+    return std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_aside));
   }
   return std::make_unique<ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
                                          syncs_all(config, capabilities), held);
@@ -75,7 +76,9 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
       mailbox_([this] { wakeup_.wake(); }),
       changed_keys_([this] { wakeup_.wake(); }),
       outboxes_(setup.worker_count),
-      store_(make_store(engine, *setup.config, setup.held_writes, [this] { wakeup_.wake(); })),
+      store_(make_store(
+          engine, *setup.config, setup.held_writes, [this] { wakeup_.wake(); },
+          std::bind_front(&Worker::run_aside, this))),
       settings_(session_settings()),
       hub_(settings_, shared.sessions, random_number()),
       service_(*this),

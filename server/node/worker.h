@@ -152,6 +152,7 @@ class Worker final : public ShardOutlet {
     const uint32_t first = partition < slots ? partition : partition % slots;
     return static_cast<uint8_t>(first % worker_count);
   }
+  void run_aside(std::function<void()> job, std::function<void()> then) override;
 
  private:
   void take_mail();
@@ -192,7 +193,6 @@ class Worker final : public ShardOutlet {
   void note_moved(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
   void key_moves(uint64_t key_hash) override { control_.key_moves(key_hash); }
   uint64_t spare_disk_bytes() override;
-  void run_aside(std::function<void()> job, std::function<void()> then) override;
   void want_document(NodeId holder) override;
   void copies_changed() override {
     note_filling_copies();

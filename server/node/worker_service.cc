@@ -204,6 +204,10 @@ bool WorkerService::ready() {
   return worker_.view().ready;
 }
 
+void WorkerService::run_aside(ClientToken token, std::function<void()> job) {
+  worker_.run_aside(std::move(job), [this, token] { worker_.hub().number_done(token, 0); });
+}
+
 void WorkerService::prefetch(std::span<const KeyRef> keys) {
   worker_.prefetch(keys);
 }

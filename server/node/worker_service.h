@@ -57,6 +57,7 @@ class WorkerService final : public NodeService {
   bool ready() override;
   bool has_older_members() override;
   void prefetch(std::span<const KeyRef> keys) override;
+  void run_aside(ClientToken token, std::function<void()> job) override;
 
  private:
   /// Runs on worker 0's thread, after this turn.

@@ -163,7 +163,7 @@ void Call::send(const Operation& operation, uint32_t part) {
     return hub().submit(token(part), spec(), operation);
   }
   Operation shared = operation;
-  shared.value = session_.parser_.share(operation.value.bytes());
+  shared.value = Value::traced(operation.value.bytes());
   hub().submit(token(part), spec(), shared);
 }
 

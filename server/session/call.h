@@ -49,11 +49,6 @@ class Call {
 
   /// Where the reply goes; it is complete when this Call ends.
   ReplyWriter& reply();
-  /// A bulk in the reply, which shares the memory of a large value.
-  void reply_value(const Value& value) {
-    static_cast<void>(reply());
-    session_.write_value(sequence_, value);
-  }
   /// An error reply: `text` begins with its prefix, without '-'.
   void error(std::string_view text);
   /// Ends the command without a word (CLIENT REPLY OFF, SHUTDOWN).
@@ -113,6 +108,16 @@ class Call {
   void note_waits() { ++session_.asked_; }
   ClientToken own_token() const { return token(0); }
   uint32_t sequence() const { return sequence_; }
+  /// False for a script's command, and while a transaction is recorded: they are answered at once.
+  bool may_wait() {
+    return !session_.is_of_script() && !session_.transaction().runs_at_once() &&
+           !session_.transaction().recording();
+  }
+  /// NodeService::run_aside(); only where may_wait().
+  void run_aside(std::function<void()> job) {
+    session_.note_asked();
+    service().run_aside(token(0), std::move(job));
+  }
   /// Asks by a call of the service, given as ask(service, token).
   template <typename Ask>
   void ask_service(Ask ask) {

@@ -19,8 +19,8 @@ enum class ListenKind : uint8_t { kChannel, kPattern, kShardChannel, kCount };
 /// A message to those who listen, on its way through the nodes of the cluster.
 struct Publication {
   bool to_shard_channel = false;
-  std::string channel;
-  std::string message;
+  std::string_view channel;
+  std::string_view message;
 };
 
 /// What one connection listens to.

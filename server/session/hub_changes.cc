@@ -69,7 +69,7 @@ Tally SessionHub::answer(const Question& question) {
       wake_yielding_scripts();
       break;
     case Question::Kind::kPublish:
-      tally[""] = publish({question.of_shard_channels, words[0], words[1]});
+      tally[""] = publish({question.of_shard_channels, words[0], question.message()});
       break;
     case Question::Kind::kReceivers:
       tally[""] = listeners_of(words[0]);

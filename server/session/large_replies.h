@@ -16,11 +16,23 @@ class LargeReplies {
   bool empty() const { return values_.empty(); }
   size_t unsent_bytes() const { return held_bytes_ - first_sent_; }
   size_t held_bytes() const { return held_bytes_; }
+  /// What they keep alive: a value may be a part of its block.
+  size_t memory_bytes() const { return memory_bytes_; }
 
   /// `value` is owned. `at`: its place in the buffer, behind those of all others.
   void add(size_t at, Value value) {
     held_bytes_ += value.size();
+    // A block counts once, with the last of its values.
+    if (empty() || !values_.back().value.shares_block_with(value)) {
+      memory_bytes_ += value.block_bytes();
+    }
     values_.push_back({at, std::move(value)});
+  }
+  /// Those of a buffer that is appended at `at`.
+  void add(size_t at, const LargeReplies& others) {
+    for (const Placed& placed : others.values_) {
+      add(at + placed.at, placed.value);
+    }
   }
   /// Of those whose place is behind `at`.
   size_t bytes_behind(size_t at) const {
@@ -52,7 +64,11 @@ class LargeReplies {
     first_sent_ += size;
     if (first_sent_ == values_.front().value.size()) {
       held_bytes_ -= std::exchange(first_sent_, 0);
+      const Value sent_value = std::move(values_.front().value);
       values_.pop_front();
+      if (empty() || !values_.front().value.shares_block_with(sent_value)) {
+        memory_bytes_ -= sent_value.block_bytes();
+      }
     }
     return true;
   }
@@ -71,6 +87,7 @@ class LargeReplies {
 
   std::list<Placed> values_;
   size_t held_bytes_ = 0;
+  size_t memory_bytes_ = 0;
   size_t first_sent_ = 0;  // bytes of the first
 };
 

@@ -9,6 +9,8 @@ namespace kindred {
 namespace {
 
 constexpr std::string_view kRedacted = "(redacted)";
+/// Of one argument: quoting a large value would hold up all other clients.
+constexpr size_t kShownBytesMax = size_t{256} << 10;
 
 bool is_secret_directive(std::string_view name) {
   return equals_ignoring_case(name, "requirepass") ||
@@ -102,7 +104,11 @@ std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view pee
   line.append(" [").append(std::to_string(database)).append(" ").append(peer_address).append("]");
   for (const std::string_view arg : args) {
     line += ' ';
-    append_quoted(line, arg);
+    append_quoted(line, arg.substr(0, kShownBytesMax));
+    if (arg.size() > kShownBytesMax) {
+      line.insert(line.size() - 1,
+                  "... (" + std::to_string(arg.size() - kShownBytesMax) + " more bytes)");
+    }
   }
   return line;
 }

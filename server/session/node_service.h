@@ -154,6 +154,8 @@ class NodeService {
   virtual bool has_older_members() = 0;
   /// Brings the keys' cache lines near before a batch of submits; may do nothing.
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
+  /// Runs `job` on another thread; it owns all that it uses. Answered by number_done().
+  virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
 };
 
 /// Receives the answers; implemented by the session hub of a worker.

@@ -36,6 +36,10 @@ class OkService final : public NodeService {
   void name_actors(ClientToken token, std::vector<ActorId> actors) override {
     client_.keys_done(token, std::vector<std::string>(actors.size(), "ok"));
   }
+  void run_aside(ClientToken token, std::function<void()> job) override {
+    job();
+    client_.number_done(token, 0);
+  }
   void flush(ClientToken token, DatabaseSet databases) override;
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;

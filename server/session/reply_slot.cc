@@ -25,6 +25,7 @@ void ReplySlot::reset() {
   }
   if (early.capacity_bytes() != 0) {
     early.reset(kRetainedReplyBytes);
+    early_large.reset();
   }
   if (key.capacity() > kRetainedKeyBytes) {
     key = std::string();

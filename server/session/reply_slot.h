@@ -9,6 +9,7 @@
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
 #include "server/session/key_conflicts.h"
+#include "server/session/large_replies.h"
 #include "server/session/reach.h"
 
 namespace kindred {
@@ -49,6 +50,7 @@ struct ReplySlot {
   std::string shown;  // the arguments as SLOWLOG shows them, while the command waits
   std::string key;    // where the renderer needs it (contexts are bound to their key)
   ReplyBuffer early;  // the reply, while others before it are waited for
+  std::unique_ptr<LargeReplies> early_large;  // that belong into it; null: none
 };
 
 /// A connection's replies in the order of their commands: a ring that grows as it is needed.

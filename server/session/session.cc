@@ -75,7 +75,7 @@ bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_v
   bool writes = spec->has(CommandFlag::kWrite) || runs_script(*spec) ||
                 spec->id == CommandId::kPublish || spec->id == CommandId::kSpublish;
   if (spec->id == CommandId::kExec) {
-    transaction.for_each([&](const CommandSpec& queued, const std::vector<std::string>&) {
+    transaction.for_each([&](const CommandSpec& queued, const auto&) {
       writes |= queued.has(CommandFlag::kWrite) || runs_script(queued);
     });
   }
@@ -103,6 +103,7 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
       info_(std::move(info)),
       parser_(hub.settings().request_limits),
       long_replies_(hub.settings().long_replies_first) {
+  writer_.set_large_sender(this);
   set_user(hub.users().find(kDefaultUser), !hub.users().login_needed());
 }
 
@@ -569,9 +570,9 @@ void Session::shrink_idle() {
 
 size_t Session::memory_bytes() const {
   return sizeof(*this) + parser_.capacity_bytes() + waiting_input_.capacity_bytes() +
-         writer_.buffer().capacity_bytes() + large_replies_.held_bytes() + early_bytes_ +
-         pushed_.capacity_bytes() + undelivered_bytes_ + slots_.capacity_bytes() + script_bytes_ +
-         batch_.capacity() * sizeof(ParsedRequest) +
+         writer_.buffer().capacity_bytes() + large_replies_.memory_bytes() + early_bytes_ +
+         pushed_.capacity_bytes() + pushed_large_.memory_bytes() + undelivered_bytes_ +
+         slots_.capacity_bytes() + script_bytes_ + batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
          listened().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);

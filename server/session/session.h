@@ -54,10 +54,10 @@ struct ClientInfo {
 /// writable(), says commit() and process(), and sends output(). Commands run in order; those that
 /// may, overlap; replies leave in the order of their commands.
 /// One owner (the SessionHub), one thread.
-class Session {
+class Session final : private LargeBulkSender {
  public:
   Session(SessionHub& hub, SessionId id, ClientInfo info);
-  ~Session();
+  ~Session() override;
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
@@ -256,7 +256,9 @@ class Session {
     if (waits) {
       std::swap(writer_.buffer(), pushed_);
     }
+    pushes_large_to_ = waits ? &pushed_large_ : &large_replies_;
     write(writer_);
+    pushes_large_to_ = nullptr;
     if (waits) {
       std::swap(writer_.buffer(), pushed_);
     }
@@ -353,7 +355,7 @@ class Session {
   uint32_t push_slot(const CommandSpec* spec);
 
   ReplyWriter& open_reply(uint32_t sequence);
-  void write_value(uint32_t sequence, const Value& value);
+  [[nodiscard]] bool take_bulk(std::string_view bytes) override;
   void close_reply(uint32_t sequence);
   void flush_ready();
   void flush_pushed();
@@ -424,6 +426,8 @@ class Session {
 
   std::unique_ptr<ListenedNames> listened_;  // null: to nothing, ever
   ReplyBuffer pushed_;                       // out of turn, while a reply is written
+  LargeReplies pushed_large_;                // that belong into it
+  LargeReplies* pushes_large_to_ = nullptr;  // while a message is written
   Tracker* tracker_ = nullptr;
   bool monitors_ = false;
   uint8_t database_ = 0;
@@ -443,6 +447,7 @@ class Session {
   bool is_held_ = false;           // see note_wrong_password()
   uint8_t wrong_passwords_ = 0;    // in a row
   bool reply_open_ = false;
+  uint32_t open_sequence_ = 0;
   bool reads_on_ = false;  // until the command has replied
   bool stalled_ = false;   // something must be answered or sent before more is executed
   bool yields_ = false;    // it is others' turn before more is executed

@@ -58,7 +58,8 @@ void Session::check_output_limit() {
 
 void Session::enforce_output_limit() {
   const SessionSettings& settings = hub_.settings();
-  const size_t unread = pending_output_bytes() + early_bytes_ + pushed_.size();
+  const size_t unread =
+      pending_output_bytes() + early_bytes_ + pushed_.size() + pushed_large_.held_bytes();
   if (!authenticated_ && login_needed()) {
     const size_t all = unread + undelivered_bytes_;
     if (all > settings.stranger_output_bytes_max && !killed_) {

@@ -16,6 +16,7 @@ constexpr size_t kCompactBytes = 64 * 1024;
 ReplyWriter& Session::open_reply(uint32_t sequence) {
   require(!reply_open_, "one reply is written at a time");
   reply_open_ = true;
+  open_sequence_ = sequence;
   if (sequence != slots_.head()) {
     std::swap(writer_.buffer(), slots_.at(sequence).early);
   }
@@ -23,13 +24,29 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
   return writer_;
 }
 
-/// A large one is not copied if its reply goes straight to a client.
-void Session::write_value(uint32_t sequence, const Value& value) {
-  if (value.size() < kLargeValueBytes || !value.fills_its_block() || sequence != slots_.head() ||
-      is_of_script() || slots_.at(sequence).suppressed || killed_ || closed_) [[likely]] {
-    return writer_.bulk(value.bytes());
+/// Not where it would keep much more alive than itself, unless a copy would hold others up.
+bool Session::take_bulk(std::string_view bytes) {
+  const bool is_reply = reply_open_ && pushes_large_to_ == nullptr;
+  if (is_of_script() || (!is_reply && pushes_large_to_ == nullptr)) {
+    return false;
   }
-  large_replies_.add(writer_.bulk_around(value.size()), value);
+  if (is_reply && (slots_.at(open_sequence_).suppressed || killed_ || closed_)) {
+    return true;  // the reply is dropped
+  }
+  Value value = Value::traced(bytes);
+  if (!value.is_owned() || (!value.fills_its_block() && bytes.size() < kAsideBytesMin)) {
+    return false;
+  }
+  LargeReplies* replies = is_reply ? &large_replies_ : pushes_large_to_;
+  if (is_reply && open_sequence_ != slots_.head()) {
+    std::unique_ptr<LargeReplies>& early = slots_.at(open_sequence_).early_large;
+    if (early == nullptr) {
+      early = std::make_unique<LargeReplies>();
+    }
+    replies = early.get();
+  }
+  replies->add(writer_.bulk_around(bytes.size()), std::move(value));
+  return true;
 }
 
 void Session::close_reply(uint32_t sequence) {
@@ -42,6 +59,9 @@ void Session::close_reply(uint32_t sequence) {
   size_t bytes = writer_.size() - reply_mark_;
   if (!large_replies_.empty() && sequence == slots_.head()) [[unlikely]] {
     bytes += large_replies_.bytes_behind(reply_mark_);
+  } else if (slot.early_large != nullptr) [[unlikely]] {
+    bytes += slot.early_large->held_bytes();
+    early_bytes_ += slot.early_large->memory_bytes();
   }
   if (is_limited_) {
     user_->meter().add_reply(user_->limits(), bytes, hub_.service().mono_us());
@@ -67,6 +87,10 @@ void Session::flush_ready() {
     }
     const std::string_view early = slots_.at(slots_.head()).early.view();
     early_bytes_ -= early.size();
+    if (const auto& large = slots_.at(slots_.head()).early_large; large != nullptr) [[unlikely]] {
+      early_bytes_ -= large->memory_bytes();
+      large_replies_.add(writer_.size(), *large);
+    }
     writer_.raw(early);
     slots_.pop();
   }
@@ -86,6 +110,7 @@ void Session::flush_ready() {
 
 void Session::flush_pushed() {
   if (!pushed_.empty() && !transaction_.running()) {
+    large_replies_.add(writer_.size(), std::exchange(pushed_large_, {}));
     writer_.raw(pushed_.view());
     pushed_.reset(0);
   }

@@ -188,8 +188,10 @@ void Session::drop_output() {
   sent_bytes_ = 0;
   large_replies_ = LargeReplies();
   pushed_.reset(0);
+  pushed_large_ = LargeReplies();
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     slots_.at(slots_.head() + i).early.reset(0);
+    slots_.at(slots_.head() + i).early_large.reset();
   }
   early_bytes_ = 0;
 }

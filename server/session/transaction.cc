@@ -34,18 +34,37 @@ void Transaction::give_up() {
   set_broken();
 }
 
+/// Small arguments share one block; large ones stay where they were received.
+Transaction::Queued Transaction::make_queued(const CommandSpec& spec,
+                                             std::span<const std::string_view> args) {
+  Queued queued;
+  queued.spec = &spec;
+  queued.args.reserve(args.size());
+  size_t small_bytes = 0;
+  for (const std::string_view arg : args) {
+    small_bytes += arg.size() < kLargeValueBytes ? arg.size() : 0;
+  }
+  const bool fit_a_block = small_bytes <= INT32_MAX;
+  const auto block = ByteBlock::make(fit_a_block ? static_cast<uint32_t>(small_bytes) : 0);
+  queued.kept.push_back(Value::shared(block, {}));
+  char* to = block->data();
+  for (const std::string_view arg : args) {
+    if (fit_a_block && arg.size() < kLargeValueBytes) {
+      queued.args.emplace_back(to, arg.size());
+      to = std::ranges::copy(arg, to).out;
+    } else {
+      queued.args.push_back(queued.kept.emplace_back(Value::copied(arg)).bytes());
+    }
+  }
+  return queued;
+}
+
 void Transaction::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
   if (broken_) {
     return;
   }
-  Queued queued;
-  queued.spec = &spec;
-  queued.args.reserve(args.size());
-  for (std::string_view arg : args) {
-    queued.args.emplace_back(arg);
-  }
   queued_bytes_ += bytes_of(args);
-  commands_.push_back(std::move(queued));
+  commands_.push_back(make_queued(spec, args));
   if (has_effect(spec)) {
     effects_end_ = commands_.size();
   }
@@ -60,8 +79,7 @@ void Transaction::check_access(const User& user) {
     return;
   }
   for (Queued& queued : commands_) {
-    views_.assign(queued.args.begin(), queued.args.end());
-    queued.refusal = user.check(*queued.spec, views_);
+    queued.refusal = user.check(*queued.spec, queued.args);
   }
 }
 
@@ -88,9 +106,8 @@ void Transaction::set_drafted(std::vector<Drafted> drafted) {
     std::ranges::move(drafted[i].answers, std::back_inserter(answers_));
     add(std::move(queued[i]));
     for (Publication& publication : drafted[i].publications) {
-      Queued command;
-      command.spec = publication.spec;
-      command.args = std::move(publication.args);
+      const std::vector<std::string_view> args(publication.args.begin(), publication.args.end());
+      Queued command = make_queued(*publication.spec, args);
       command.is_silent = true;
       add(std::move(command));
     }
@@ -102,12 +119,6 @@ void Transaction::run_at_once(ActionPerformer* runner) {
   spoilt_ = false;
   answers_.clear();
   next_answer_ = 0;
-}
-
-std::span<const std::string_view> Transaction::next_args() {
-  const Queued& queued = commands_[next_];
-  views_.assign(queued.args.begin(), queued.args.end());
-  return views_;
 }
 
 /// Answers that a command did not take are none of the next one's.

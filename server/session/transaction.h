@@ -50,7 +50,7 @@ class Transaction {
   void give_up();
   /// What queue() would add to queued_bytes().
   static size_t bytes_of(std::span<const std::string_view> args);
-  /// Copies the arguments; of a broken one nothing, as it will never run.
+  /// Keeps the arguments; of a broken one nothing, as it will never run.
   void queue(const CommandSpec& spec, std::span<const std::string_view> args);
   /// `silent`: the replies are not wanted (CLIENT REPLY).
   void run(bool silent) {
@@ -126,7 +126,9 @@ class Transaction {
   void set_drafted(std::vector<Drafted> drafted);
   std::string_view next_reply() const { return commands_[next_].reply; }
   const CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
-  const std::vector<std::string>& args_of(size_t command) const { return commands_[command].args; }
+  std::span<const std::string_view> args_of(size_t command) const {
+    return commands_[command].args;
+  }
   bool is_refused(size_t command) const {
     return commands_[command].refusal.denial != Denial::kNone;
   }
@@ -141,19 +143,22 @@ class Transaction {
   const CommandSpec& next_spec() const { return *commands_[next_].spec; }
   const Refusal& next_refusal() const { return commands_[next_].refusal; }
   /// Valid until advance(), queue() or clear().
-  std::span<const std::string_view> next_args();
+  std::span<const std::string_view> next_args() const { return commands_[next_].args; }
   void advance();
 
  private:
   enum class State : uint8_t { kNone, kQueueing, kRunning };
   struct Queued {
     const CommandSpec* spec = nullptr;
-    std::vector<std::string> args;
+    std::vector<std::string_view> args;
+    std::vector<Value> kept;  // what they lie in
     Refusal refusal;
     size_t answers_end = 0;  // where it was recorded: behind its last one
     std::string reply;       // see Drafted
     bool is_silent = false;
   };
+
+  static Queued make_queued(const CommandSpec& spec, std::span<const std::string_view> args);
 
   State state_ = State::kNone;
   bool broken_ = false;
@@ -162,7 +167,6 @@ class Transaction {
   size_t next_ = 0;
   size_t effects_end_ = 0;  // behind the last command that has one
   size_t queued_bytes_ = 0;
-  std::vector<std::string_view> views_;
   std::vector<TransactionProgram::Action>* record_ = nullptr;
   size_t unpacked_bytes_ = 0;
   bool spoilt_ = false;

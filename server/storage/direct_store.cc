@@ -4,13 +4,47 @@
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 
+#include <algorithm>
+
 namespace kindred {
+
+/// A large record that is still the block which was stored is not checked again.
+LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
+  if (record.size() < kLargeValueBytes) [[likely]] {
+    return decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
+  }
+  if (Value held = Value::traced(record); held.is_owned()) {
+    large_records_.add({key.hash, std::move(held)});
+  }
+  return large_records_.decode(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
+}
+
+bool DirectStore::is_being_made(std::string_view stored_key) const {
+  return std::ranges::any_of(making_, [stored_key](const auto& one) {
+    return one.first == stored_key && !one.second->is_replaced;
+  });
+}
+
+bool DirectStore::is_storing(const KeyRef& key) {
+  encode_stored_key(key, &stored_key_);
+  return is_being_made(stored_key_);
+}
+
+/// Another write of `stored_key_` comes.
+void DirectStore::replace_making() {
+  for (auto& [stored_key, making] : making_) {
+    making->is_replaced = making->is_replaced || stored_key == stored_key_;
+  }
+}
 
 LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
+  if (!making_.empty() && is_being_made(stored_key_)) [[unlikely]] {
+    return LoadStatus::kPending;
+  }
   switch (engine_.try_get(stored_key_, &pinned_)) {
     case plugins::TryGet::kFound:
-      return decode_record(key, pinned_.view(), state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
+      return read(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
       state->clear();
       return LoadStatus::kLoaded;
@@ -37,7 +71,33 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
+  if (!making_.empty()) [[unlikely]] {
+    replace_making();
+  }
   return StoreStatus::kDone;
+}
+
+StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
+                                         Durability durability, StoreToken token) {
+  if (!run_aside_) {
+    return StateStore::store_unencoded(key, state, durability, token);
+  }
+  encode_stored_key(key, &stored_key_);
+  replace_making();
+  const auto making = std::make_shared<Making>(Making{state, token, ++last_making_, {}});
+  making->state.own();
+  making_.emplace_back(stored_key_, making);
+  run_aside_(
+      [making, hash = key.hash] {
+        KeyRef of;
+        of.hash = hash;
+        making->record = encode_large_record(of, making->state);
+      },
+      [this, making] {
+        making->is_made = true;
+        wake_();
+      });
+  return StoreStatus::kPending;
 }
 
 StoreStatus DirectStore::amend(const KeyRef& key, std::string_view change, Durability, StoreToken) {
@@ -50,7 +110,7 @@ StoreStatus DirectStore::amend(const KeyRef& key, std::string_view change, Durab
 }
 
 void DirectStore::read_range(const FetchRange& range, StoreToken token) {
-  ranges_.emplace_back(token, RangeRead(range));
+  ranges_.push_back({token, RangeRead(range), last_making_});
 }
 
 void DirectStore::quarantine(const KeyRef& key) {
@@ -67,36 +127,94 @@ void DirectStore::quarantine(const KeyRef& key) {
 }
 
 bool DirectStore::deliver(StoreClient& client) {
-  bool has_delivered = !loads_.empty();
-  std::vector<Load> loads = std::move(loads_);
-  loads_.clear();
-  for (Load& load : loads) {
+  const bool has_stored = !making_.empty() && deliver_made(client);
+  const bool has_loaded = !loads_.empty() && deliver_loads(client);
+  const bool has_read = (!ranges_.empty() || !checking_.empty()) && deliver_ranges(client);
+  return has_stored || has_loaded || has_read;
+}
+
+bool DirectStore::deliver_made(StoreClient& client) {
+  bool has_delivered = false;
+  while (!making_.empty() && making_.front().second->is_made) {
+    const auto [stored_key, making] = std::move(making_.front());
+    making_.pop_front();
+    const bool ok =
+        making->is_replaced ||
+        engine_.put(stored_key, making->record.bytes(), plugins::Durability::kNone).ok();
+    if (KeyRef key; !ok && decode_stored_key(stored_key, partitions_, &key)) {
+      ++failed_writes_;
+      State shown;
+      const bool is_shown = try_load(key, &shown) == LoadStatus::kLoaded;
+      shown.own();
+      client.lost(key, /*was_promised=*/false, making->state, is_shown ? &shown : nullptr);
+    }
+    client.stored(making->token, ok);
+    has_delivered = true;
+  }
+  return has_delivered;
+}
+
+bool DirectStore::deliver_loads(StoreClient& client) {
+  bool has_delivered = false;
+  for (Load& load : std::exchange(loads_, {})) {
     load.key.key = load.key_bytes;
     encode_stored_key(load.key, &stored_key_);
-    std::string record;
-    State state;
-    const plugins::Status status = engine_.get(stored_key_, &record);
-    LoadStatus result = LoadStatus::kLoaded;
-    if (status.ok()) {
-      result = decode_record(load.key, record, &state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
-    } else if (!status.not_found()) {
-      result = failed_load(status);
-    }
-    client.loaded(load.token, result, state);
-  }
-  auto ranges = std::move(ranges_);
-  ranges_.clear();
-  bool pauses = false;
-  for (auto& [token, range] : ranges) {
-    if (!range.go_on(engine_, partitions_)) {
-      ranges_.emplace_back(token, std::move(range));
-      pauses = true;
+    if (is_being_made(stored_key_)) {
+      loads_.push_back(std::move(load));
       continue;
     }
-    const RangeContent content = range.take_content();
-    content.entries(partitions_, &large_records_, &entries_);
-    client.range_read(token, content.status.ok(), entries_, content.done);
+    std::string record;
+    State state;
+    LoadStatus result = try_load(load.key, &state);
+    if (result != LoadStatus::kPending) {
+      state.own();  // who is told may store
+    } else if (const plugins::Status status = engine_.get(stored_key_, &record); status.ok()) {
+      result = read(load.key, record, &state);
+    } else {
+      result = status.not_found() ? LoadStatus::kLoaded : failed_load(status);
+    }
+    client.loaded(load.token, result, state);
     has_delivered = true;
+  }
+  return has_delivered;
+}
+
+void DirectStore::tell_range(StoreToken token, const RangeContent& content, StoreClient& client) {
+  content.entries(partitions_, &large_records_, &entries_);
+  client.range_read(token, content.status.ok(), entries_, content.done);
+}
+
+bool DirectStore::deliver_ranges(StoreClient& client) {
+  bool has_delivered = false;
+  while (!checking_.empty() && checking_.front()->is_checked) {
+    const std::shared_ptr<Checking> checked = std::move(checking_.front());
+    checking_.pop_front();
+    tell_range(checked->token, checked->content, client);
+    has_delivered = true;
+  }
+  bool pauses = false;
+  for (auto& [token, range, after] : std::exchange(ranges_, {})) {
+    // A range sees all that was stored before it.
+    const bool waits = !making_.empty() && making_.front().second->number <= after;
+    if (waits || !range.go_on(engine_, partitions_)) {
+      ranges_.push_back({token, std::move(range), after});
+      pauses = pauses || !waits;
+      continue;
+    }
+    RangeContent content = range.take_content();
+    if (content.unchecked.empty() || !run_aside_) {
+      content.check_large();
+      tell_range(token, content, client);
+      has_delivered = true;
+      continue;
+    }
+    const auto checking = std::make_shared<Checking>(Checking{token, std::move(content)});
+    checking_.push_back(checking);
+    run_aside_([checking] { checking->content.check_large(); },
+               [this, checking] {
+                 checking->is_checked = true;
+                 wake_();
+               });
   }
   if (pauses) {
     wake_();

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <functional>
+#include <list>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,15 +19,22 @@ namespace kindred {
 /// For an engine that never blocks: every call goes straight to it.
 class DirectStore final : public StateStore {
  public:
+  /// Runs `job` on another thread, then `then` on this one, outside of any step.
+  using RunAside = std::function<void(std::function<void()> job, std::function<void()> then)>;
+
   /// `engine` outlives the store. `wake` is called where deliver() has left some of a long range to
   /// its next call, which should not be in the same turn.
-  DirectStore(plugins::Engine& engine, std::function<void()> wake)
-      : engine_(engine), wake_(std::move(wake)) {}
+  /// `run_aside` is for the copies that large records need; empty: they are made at once.
+  DirectStore(plugins::Engine& engine, std::function<void()> wake, RunAside run_aside = {})
+      : engine_(engine), wake_(std::move(wake)), run_aside_(std::move(run_aside)) {}
 
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                                   StoreToken token) override;
+  [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
+                                            Durability durability, StoreToken token) override;
+  [[nodiscard]] bool is_storing(const KeyRef& key) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   void read_range(const FetchRange& range, StoreToken token) override;
@@ -42,12 +51,44 @@ class DirectStore final : public StateStore {
     std::string key_bytes;
   };
 
+  /// A write whose record is being made. Loads of its key, and ranges, wait for it.
+  struct Making {
+    State state;
+    StoreToken token = 0;
+    uint64_t number = 0;
+    Value record;  // the other thread's, until `is_made`
+    bool is_made = false;
+    bool is_replaced = false;  // by a later write
+  };
+  struct Range {
+    StoreToken token;
+    RangeRead read;
+    uint64_t last_making;  // before it
+  };
+  struct Checking {
+    StoreToken token = 0;
+    RangeContent content;
+    bool is_checked = false;
+  };
+
+  [[nodiscard]] LoadStatus read(const KeyRef& key, std::string_view record, State* state);
+  bool is_being_made(std::string_view stored_key) const;
+  void replace_making();
+  bool deliver_made(StoreClient& client);
+  bool deliver_loads(StoreClient& client);
+  bool deliver_ranges(StoreClient& client);
+  void tell_range(StoreToken token, const RangeContent& content, StoreClient& client);
+
   plugins::Engine& engine_;
   const std::function<void()> wake_;
+  const RunAside run_aside_;
+  std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;  // by stored key, in order
+  std::list<std::shared_ptr<Checking>> checking_;
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;
-  std::vector<std::pair<StoreToken, RangeRead>> ranges_;  // asked within a step, read after it
+  uint64_t last_making_ = 0;
+  std::vector<Range> ranges_;  // asked within a step, read after it
   std::vector<Load> loads_;
   std::vector<RangeEntry> entries_;
   KeyPrefetcher prefetcher_;

@@ -57,23 +57,32 @@ bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_han
   return all_sound;
 }
 
-// What takes long about a large record is done here, not by the worker.
 void RangeRead::add(std::string_view stored_key, std::string_view record,
                     const KeyPartitions& partitions) {
   content_bytes_ += stored_key.size() + record.size();
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
-  if (record.size() < kLargeValueBytes || !decode_stored_key(stored_key, partitions, &key) ||
-      !has_right_checksum(key, record)) {
+  if (record.size() < kLargeValueBytes || !decode_stored_key(stored_key, partitions, &key)) {
     content_.bytes.append(record);
     return;
   }
-  content_.large.push_back({key.hash, copy_of_record(record)});
-  content_.pieces.back().record = content_.large.back().record.bytes().data();
-  if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
-    content_.large.push_back(
-        {key.hash, std::move(delivered), content_.pieces.back().record + record.size()});
+  content_.unchecked.push_back({key.hash, copy_of_record(record)});
+  content_.pieces.back().record = content_.unchecked.back().record.bytes().data();
+}
+
+void RangeContent::check_large() {
+  for (const CheckedRecord& one : unchecked) {
+    KeyRef key;
+    key.hash = one.key_hash;
+    const std::string_view record = one.record.bytes();
+    if (!has_right_checksum(key, record)) {
+      continue;  // whoever decodes it finds that too
+    }
+    large.push_back(one);
+    if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
+      large.push_back({key.hash, std::move(delivered), record.data() + record.size()});
+    }
   }
 }
 

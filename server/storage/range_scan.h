@@ -25,8 +25,12 @@ struct RangeContent {
     const char* record = nullptr;  // null: it follows the key
   };
   std::vector<Piece> pieces;
-  /// Large records lie here instead. So does what a large hint is to be delivered as.
+  std::vector<CheckedRecord> unchecked;  // large records lie here instead
+  /// Those of them that are sound, and what a large hint is to be delivered as.
   std::vector<CheckedRecord> large;
+
+  /// Fills `large`. That takes long, so it is not for a worker's thread.
+  void check_large();
 
   /// Views into this, the partition's alone; false where a stored key is damaged, which is left
   /// out. Adds the large records to `in_hand`.

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "protocol/record/record.h"
+#include "replication/causal/value.h"
 #include "server/storage/split_rewriting.h"
 
 namespace kindred {
@@ -119,6 +120,13 @@ Status SplitRecords::put(std::string_view key, std::string_view value,
   if (split_count() == 0 && !has_garbage_.load(std::memory_order_relaxed) &&
       !is_in_parts(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
+  }
+  if (value.size() >= kLargeValueBytes && !is_in_parts(key, value)) {
+    std::unique_lock lock(mutex_);
+    if (!is_known(key)) {
+      lock.unlock();
+      return engine_->put(key, value, durability);  // a batch would be a copy
+    }
   }
   return Engine::put(key, value, durability);
 }

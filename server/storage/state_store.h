@@ -61,8 +61,7 @@ class StateStore {
   /// need not copy them.
   [[nodiscard]] virtual StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                                     Durability durability, StoreToken token) {
-    return store_owned(key, large_records_.share(large_records_.encode(key, state)), durability,
-                       token);
+    return store_owned(key, Value::kept(large_records_.encode(key, state)), durability, token);
   }
   /// `change`: what encode_collection_change() made, of a record that is there. Needs SplitRecords.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,

@@ -380,6 +380,7 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
     }
     result.kind = StorageResult::Kind::kRange;
     result.content = asked.range.front().take_content();
+    result.content.check_large();
     result.ok = result.content.status.ok();
     result.status = result.content.status;
     return result;

@@ -38,10 +38,14 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
-    return write->is_change ? LoadStatus::kPending : read_unstored(key, *write, state);
+    return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
     case plugins::TryGet::kFound:
+      if (pinned_.view().size() >= kAsideBytesMin) [[unlikely]] {
+        pinned_.reset();
+        break;  // a reader checks and copies it
+      }
       return read_record(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
       state->clear();
@@ -101,7 +105,7 @@ void ThreadedStore::load(const KeyRef& key, StoreToken token) {
   }
   loading.key.assign(key.key);
   loading.hash = key.hash;
-  if (has_unstored_change(stored_key_)) {
+  if (has_to_wait(stored_key_)) {
     behind_changes_.push_back(stored_key_);
   } else {
     ask_engine(stored_key_);
@@ -126,6 +130,7 @@ StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state
   unencoded.key.hash = key.hash;
   GroupedWrite write;
   write.unencoded = &unencoded;
+  write.holds_loads = key.hint_for == 0;  // whoever loads it may have to send its record
   return add_asked(key, &write, durability, token);
 }
 
@@ -133,7 +138,7 @@ StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Dur
                                  StoreToken token) {
   GroupedWrite write;
   write.record = Value::borrowed(change);
-  write.is_change = true;
+  write.is_change = write.holds_loads = true;
   return add_asked(key, &write, durability, token);
 }
 
@@ -167,8 +172,8 @@ void ThreadedStore::add(const GroupedWrite& write) {
     return;
   }
   if (const auto loading = loading_.find(stored_key_); loading != loading_.end()) {
-    loading->second.is_changed = write.is_change;
-    if (write.is_change) {
+    loading->second.is_changed = write.holds_loads;
+    if (write.holds_loads) {
       return;
     }
     loading->second.overtaken = true;
@@ -322,7 +327,7 @@ void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const Sho
 
 // Each is answered with the state as it is then: the answer to the one before may have stored.
 void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client) {
-  if (loading_.at(result.stored_key).is_changed || has_unstored_change(result.stored_key)) {
+  if (loading_.at(result.stored_key).is_changed || has_to_wait(result.stored_key)) {
     return load_again(result.stored_key, client);
   }
   auto node = loading_.extract(result.stored_key);
@@ -334,7 +339,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     State state;
     LoadStatus status = failed_load(result.status);
     const GroupedWrite* unstored = find_unstored(result.stored_key);
-    if (unstored != nullptr && unstored->is_change) {
+    if (unstored != nullptr && unstored->holds_loads) {
       // The answer to the one before changed it.
       if (client.current(key, &state)) {
         client.loaded(token, LoadStatus::kLoaded, state);
@@ -347,7 +352,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     if (unstored != nullptr) {
       status = read_unstored(key, *unstored, &state);
     } else if (loading.overtaken) {
-      status = read_record(key, loading.record.bytes(), &state);
+      status = read_own(key, loading.record, &state);
     } else if (result.checked.record.size() != 0) {
       status = read_own(key, result.checked.record, &state);
     } else if (result.ok) {
@@ -381,7 +386,7 @@ void ThreadedStore::load_again(const std::string& stored_key, StoreClient& clien
 
 void ThreadedStore::load_behind_changes(StoreClient& client) {
   for (std::string& stored_key : std::exchange(behind_changes_, {})) {
-    if (has_unstored_change(stored_key)) {
+    if (has_to_wait(stored_key)) {
       load_again(stored_key, client);
     } else {
       ask_engine(std::move(stored_key));

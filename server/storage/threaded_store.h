@@ -79,9 +79,9 @@ class ThreadedStore final : public StateStore {
   void give_up_changes(std::string_view stored_key);
   void load_again(const std::string& stored_key, StoreClient& client);
   void load_behind_changes(StoreClient& client);
-  bool has_unstored_change(std::string_view stored_key) const {
+  bool has_to_wait(std::string_view stored_key) const {
     const GroupedWrite* newest = find_unstored(stored_key);
-    return newest != nullptr && newest->is_change;
+    return newest != nullptr && newest->holds_loads;
   }
 
   plugins::Engine& engine_;

@@ -27,6 +27,7 @@ struct GroupedWrite {
   Durability durability = Durability::kMemory;
   bool is_quarantine = false;  // the record is put aside
   bool is_change = false;      // `record` is what becomes of the one before (StateStore::amend())
+  bool holds_loads = false;    // of its key, until the engine has it: a change, or no record yet
   bool is_void = false;        // a change of what the engine refused
   bool wants_answer = false;
   StoreToken token = 0;

@@ -255,7 +255,7 @@ int live_through_regroupings(uint64_t seed, bool has_faults) {
 /// KINDRED_SEEDS asks for more.
 uint64_t regrouping_seeds() {
   const char* wanted = std::getenv("KINDRED_SEEDS");
-  return wanted != nullptr ? std::stoull(wanted) : 20;
+  return wanted != nullptr ? std::stoull(wanted) : 80;
 }
 
 TEST(Regrouping, NothingFailsWhereNothingIsBroken) {

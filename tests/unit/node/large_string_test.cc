@@ -31,9 +31,10 @@ class LargeString : public ::testing::Test {
   void finish_aside() {
     ASSERT_EQ(node_.ports.asides.size(), 1U);
     const LargeRecordPorts::Aside work = std::exchange(node_.ports.asides, {}).front();
-    const State state = work.compute();
-    work.then(state.never_written() ? Value() : Value::copied(node_.ports.records.add(state)),
-              node_.now);
+    work.compute([this](uint64_t, const State& state) {
+      return Value::copied(node_.ports.records.add(state));
+    });
+    work.then(node_.now);
   }
   void ack_writes() {
     for (const Sent& write : node_.ports.take<LookedWrite>()) {
@@ -172,6 +173,7 @@ TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhereTheDiskHasNoRoomForIt) {
   EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoRoomForRecord);
   const ClientToken conditional = node_.submit(Node::modify(Modification::kSet, 0, value));
   answer_looks();
+  finish_aside();
   EXPECT_EQ(node_.outcome(conditional).code, OutcomeCode::kNoRoomForRecord);
   EXPECT_TRUE(node_.ports.stores.empty());
   EXPECT_TRUE(node_.ports.take<Replicate>().empty());

@@ -185,6 +185,103 @@ TEST(LookAfterAStart, ReckonsWithDotsThatWereToldBefore) {
   EXPECT_TRUE(answer(kept, node)->higher.is_zero());
 }
 
+/// What a copy answers to a low look after a start, if it was told a dot so far ahead before.
+Stamp higher_after_a_start(int64_t ahead_ms, std::string_view other_key) {
+  Node node;
+  std::vector<Sent> kept;
+  node.ports.store_status = StoreStatus::kPending;
+  look(node, kAsker, dot_at(node, ahead_ms));
+  node.pass_ms(5);
+  EXPECT_EQ(answer(kept, node), nullptr) << "not before the ceiling is stored";
+  for (const Stored& store : std::exchange(node.ports.stores, {})) {
+    node.shard().stored(store.token, true, node.now);
+  }
+  node.pass_ms(5);
+  const LookReply* reply = answer(kept, node);
+  EXPECT_TRUE(reply != nullptr && reply->is_told);
+
+  Node started;
+  const KeyRef mark = KeyRef::round_mark(kPartition, KeyPartitions(kPartitions));
+  started.shard().count_existing(mark, node.ports.held(RecordingPorts::name_of(mark)), started.now);
+  const LookedKey key{Node::key(other_key), 0};
+  started.shard().receive(
+      kOther, Look{.id = 5, .epoch = kEpoch, .dot = dot_at(started, 0), .keys = {&key, 1}},
+      started.now);
+  return answer(kept, started)->higher.stamp;
+}
+
+TEST(LookAfterAStart, ReckonsWithDotsFarAheadOfTheClock) {
+  constexpr int64_t kYearMs = 365LL * 24 * 3600 * 1000;
+  const Node fresh;
+  EXPECT_GE(higher_after_a_start(30'000, "k"), dot_at(fresh, 30'000).stamp);
+  EXPECT_GE(higher_after_a_start(kYearMs, "k"), dot_at(fresh, kYearMs).stamp);
+  EXPECT_EQ(higher_after_a_start(kYearMs, "other"), 0U) << "one key drags no other that far";
+}
+
+TEST(LookAfterAStart, WaitsForTheTimeOfTheCluster) {
+  ShardConfig config = Node::default_config();
+  config.has_run_before = true;
+  Node node({1, 2, 3}, config, /*knows_time=*/false);
+  std::vector<Sent> kept;
+  constexpr int64_t kSetBackMs = 3'600'000;
+  const Dot before_the_start = dot_at(node, kSetBackMs - 100);
+  EXPECT_EQ(write(node, kAsker, before_the_start, "w"), AckStatus::kBehind);
+  look(node, kAsker, before_the_start);
+  node.pass_ms(5);
+  EXPECT_EQ(answer(kept, node), nullptr);
+  node.now.cluster_ms += kSetBackMs;
+  node.shard().set_knows_time(true);
+  node.pass_ms(5);
+  const LookReply* reply = answer(kept, node);
+  ASSERT_NE(reply, nullptr);
+  EXPECT_GT(reply->higher, before_the_start);
+}
+
+TEST(FirstOwnerThatIsBehind, IsWaitedForAndGetsAKeysRequestsInTheirOrder) {
+  Node node({2, 1, 3});
+  node.submit(Node::modify(Modification::kAppend, 0, "a"));
+  const Sent first = node.ports.take<PassOn>().at(0);
+  node.shard().receive(2, PassOnReply{first.as<PassOn>()->id, PassOnStatus::kBehind}, node.now);
+  node.pass_ms(1);
+  node.submit(Node::modify(Modification::kAppend, 0, "b"));
+  for (int tick = 0; tick < 6; ++tick) {
+    node.pass_ms(5);
+  }
+  std::string order;
+  for (const Sent& sent : node.ports.take<PassOn>()) {
+    EXPECT_EQ(sent.to, 2U);
+    order += sent.as<PassOn>()->operation->value.bytes();
+  }
+  EXPECT_EQ(order, "ab");
+}
+
+TEST(LookAfterAFill, TakesOverTheCeilingsOfItsSources) {
+  Node source;
+  look(source, kAsker, dot_at(source, 30'000));
+  FetchRange asked;
+  asked.id = counted_id(0, IdKind::kFill, 1);
+  asked.epoch = kEpoch;
+  asked.partition = kPartition;
+  source.shard().receive(kOther, asked, source.now);
+  source.shard().range_read(source.ports.range_reads.back().token, true, {}, true, source.now);
+  FetchRangeReply page = *source.ports.take<FetchRangeReply>().at(0).as<FetchRangeReply>();
+
+  Node node;
+  node.shard().found_corrupt(Node::key("other"));
+  for (int pages = 0; pages < 3 && node.copy_state() != CopyState::kWhole; ++pages) {
+    node.pass_ms(5);
+    for (const Sent& request : range_requests(node)) {
+      page.id = request.as<FetchRange>()->id;
+      node.shard().receive(request.to, page, node.now);
+    }
+    node.pass_ms(5);
+  }
+  ASSERT_EQ(node.copy_state(), CopyState::kWhole);
+  std::vector<Sent> kept;
+  look(node, kAsker, dot_at(node, 0));
+  EXPECT_GE(answer(kept, node)->higher.stamp, dot_at(source, 30'000).stamp);
+}
+
 TEST(LookAfterAFill, ReckonsWithDotsThatItsSourcesWereTold) {
   Node node;
   std::vector<Sent> kept;

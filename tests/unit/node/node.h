@@ -22,8 +22,9 @@ inline constexpr uint16_t kPartition = 3;  // of all keys here, unless a test sa
 class Node {
  public:
   explicit Node(const std::vector<NodeId>& owners = {1, 2, 3},
-                ShardConfig config = default_config())
+                ShardConfig config = default_config(), bool knows_time = true)
       : owners_(owners), others_(owners), config_(config), shard_(config, kSelf, ports, &ports) {
+    shard_.set_knows_time(knows_time);
     install(CopyState::kWhole);
     for (NodeId node = 2; node <= 4; ++node) {
       shard_.set_alive(node, true, now);

@@ -123,7 +123,6 @@ KeyRef RecordingPorts::keep(const KeyRef& key) {
 }
 
 Message RecordingPorts::keep(const Message& message) {
-  LargeRecordPorts copying;
   Message kept = message;
   if (auto* replicate = std::get_if<Replicate>(&kept)) {
     replicate->key = keep(replicate->key);
@@ -146,6 +145,8 @@ Message RecordingPorts::keep(const Message& message) {
   } else if (auto* range = std::get_if<FetchRange>(&kept)) {
     range->after_key = keep(range->after_key);
   } else if (auto* range_reply = std::get_if<FetchRangeReply>(&kept)) {
+    range_reply->ceilings =
+        ceilings_.emplace_back(range_reply->ceilings.begin(), range_reply->ceilings.end());
     std::vector<RangeEntry>& entries = entries_.emplace_back();
     for (const RangeEntry& entry : range_reply->entries) {
       entries.push_back({keep(entry.key), keep(entry.record)});
@@ -164,10 +165,10 @@ Message RecordingPorts::keep(const Message& message) {
     }
     look_reply->held = held;
   } else if (auto* write = std::get_if<LookedWrite>(&kept)) {
-    writes_.emplace_back().keep(0, *write, copying);
+    writes_.emplace_back().keep(0, *write);
     *write = writes_.back().message();
   } else if (auto* proposal = std::get_if<Proposal>(&kept)) {
-    writes_.emplace_back().keep(0, *proposal, copying);
+    writes_.emplace_back().keep(0, *proposal);
     static_cast<LookedWrite&>(*proposal) = writes_.back().message();
     proposal->voters = voters_.emplace_back(proposal->voters.begin(), proposal->voters.end());
   } else if (auto* tree_fetch = std::get_if<TreeFetch>(&kept)) {

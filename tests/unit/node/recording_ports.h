@@ -131,6 +131,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
 
   std::map<std::string, std::string, std::less<>> engine_;
   std::deque<std::string> bytes_;
+  std::deque<std::vector<ToldCeiling>> ceilings_;
   std::deque<Operation> operations_;
   std::deque<Outcome> outcomes_;
   std::deque<std::vector<RangeEntry>> entries_;

@@ -7,6 +7,8 @@
 #include "protocol/peer/frame_builder.h"
 #include "protocol/peer/large_frame.h"
 #include "protocol/peer/message_reader.h"
+#include "protocol/record/block_tracing.h"
+#include "protocol/record/hash.h"
 #include "protocol/record/key.h"
 #include "replication/causal/write.h"
 
@@ -15,11 +17,13 @@ namespace {
 
 constexpr FrameOrigin kOrigin{7, 1};
 
+/// With the checksum, which is the sender's to fill in.
 std::string bytes_of(const LargeFrame& frame) {
   std::string bytes;
   while (bytes.size() < frame.size()) {
-    bytes += frame.from(bytes.size()).substr(0, kPartBytes);
+    bytes += frame.from(bytes.size());
   }
+  store_frame_checksum(hash64(std::string_view(bytes).substr(kFrameSummedFrom)), bytes.data());
   return bytes;
 }
 
@@ -53,7 +57,7 @@ std::string read(std::string_view bytes, size_t cut) {
 TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
   const std::string record(3 * kPartBytes, 'r');
   const Replicate write = write_of(record);
-  const LargeFrame frame = large_frame_of(write, Value::copied(record), kOrigin);
+  const LargeFrame frame = large_frame_of(write, kOrigin);
   FrameBuilder builder;
   ASSERT_TRUE(builder.append(write));
   EXPECT_TRUE(bytes_of(frame) == builder.finish(kOrigin));
@@ -61,14 +65,15 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
   EXPECT_EQ(first_message_id(frame.begin), write.id);
   EXPECT_EQ(first_message_id(frame.begin.substr(0, 50)), 0U);
   ASSERT_TRUE(builder.append(write));
-  const LargeFrame shared = builder.finish_shared(kOrigin);
+  const LargeFrame shared = large_frame_of(Value::copied(builder.finish(kOrigin)));
   EXPECT_TRUE(bytes_of(shared) == bytes_of(frame));
   EXPECT_EQ(shared.id, write.id);
-  EXPECT_EQ(builder.message_count(), 0U);
 }
 
 TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
-  const std::string load(kPartBytes + 1, 'l');
+  trace_large_blocks();
+  const Value block = Value::copied(std::string(kPartBytes + 1, 'l'));
+  const std::string_view load = block.bytes();
   FetchReply fetched;
   fetched.id = 7;
   fetched.has_record = true;
@@ -83,12 +88,16 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
   Outcome got;
   const NewVersion version{Dot{64, 3}, 1234, Value::borrowed(load), kTypeString};
   apply_register(got.state, version.dot, &version);
+  got.value = Value::borrowed(load);
+  got.replicas.emplace_back().state = got.state;
   PassOnReply reply;
   reply.id = 7;
   reply.outcome = &got;
-  const RangeEntry entries[] = {{set.key, "small"}, {set.key, load}};
+  const RangeEntry entries[] = {{set.key, load}, {set.key, "small"}, {set.key, load}};
   FetchRangeReply page;
   page.id = 7;
+  const ToldCeiling ceiling{1, 2};
+  page.ceilings = {&ceiling, 1};
   page.entries = entries;
   LookedWrite looked;
   looked.id = 7;
@@ -99,15 +108,15 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
   seen.held = held;
   for (const Message& message : {Message(fetched), Message(request), Message(reply), Message(page),
                                  Message(looked), Message(seen)}) {
-    ASSERT_EQ(load_of(message).bytes().data(), load.data()) << message.index();
-    const LargeFrame frame = large_frame_of(message, Value::copied(load), kOrigin);
+    const LargeFrame frame = large_frame_of(message, kOrigin);
+    for (const Value& piece : frame.rest) {
+      EXPECT_TRUE(piece.size() < 200 || piece.bytes().data() == load.data()) << message.index();
+    }
     FrameBuilder builder;
     ASSERT_TRUE(builder.append(message));
     EXPECT_TRUE(bytes_of(frame) == builder.finish(kOrigin)) << message.index();
     EXPECT_EQ(frame.id, 7U);
   }
-  got.replicas.emplace_back();
-  EXPECT_EQ(load_of(reply).size(), 0U) << "a report follows the value";
 }
 
 TEST(FrameBuilderTest, ALargeMessageIsAloneInItsFrame) {
@@ -122,8 +131,7 @@ TEST(FrameBuilderTest, ALargeMessageIsAloneInItsFrame) {
 
 TEST(PartReaderTest, FramesComeBackHoweverTheyAreCut) {
   const std::string record(kPartBytes, 'r');
-  const std::string bytes =
-      bytes_of(large_frame_of(write_of(record), Value::copied(record), kOrigin));
+  const std::string bytes = bytes_of(large_frame_of(write_of(record), kOrigin));
   for (const size_t cut : {48UL, 100UL, 4096UL, kPartBytes, bytes.size()}) {
     EXPECT_TRUE(read(bytes, cut) == bytes) << cut;
   }
@@ -132,8 +140,7 @@ TEST(PartReaderTest, FramesComeBackHoweverTheyAreCut) {
 
 TEST(PartReaderTest, RefusesWhatIsDamagedTooLongOrForeign) {
   const std::string record(kPartBytes, 'r');
-  const std::string bytes =
-      bytes_of(large_frame_of(write_of(record), Value::copied(record), kOrigin));
+  const std::string bytes = bytes_of(large_frame_of(write_of(record), kOrigin));
   std::string damaged = bytes;
   damaged.back() = 'x';
   EXPECT_EQ(read(damaged, 4096), name_of(FrameError::kBadChecksum));
@@ -141,14 +148,13 @@ TEST(PartReaderTest, RefusesWhatIsDamagedTooLongOrForeign) {
   damaged[20] = static_cast<char>(damaged[20] ^ 1);
   EXPECT_EQ(read(damaged, 4096), name_of(FrameError::kBadHeader));
   EXPECT_EQ(read(bytes + "x", bytes.size() + 1), name_of(FrameError::kTooLong));
-  EXPECT_EQ(read(bytes_of(large_frame_of(write_of(record), Value::copied(record), {8, 1})), 4096),
+  EXPECT_EQ(read(bytes_of(large_frame_of(write_of(record), {8, 1})), 4096),
             name_of(FrameError::kForeignCluster));
 }
 
 TEST(PartReaderTest, TellsWhoseMessageIsOnItsWay) {
   const std::string record(kPartBytes, 'r');
-  const std::string bytes =
-      bytes_of(large_frame_of(write_of(record), Value::copied(record), kOrigin));
+  const std::string bytes = bytes_of(large_frame_of(write_of(record), kOrigin));
   PartReader reader;
   EXPECT_EQ(reader.id(), 0U);
   EXPECT_EQ(reader.add(std::string_view(bytes).substr(0, 100)), FrameStatus::kNeedMore);

@@ -44,7 +44,7 @@ TEST_F(LargeRecordsTest, AValueBecomesItsRecordAndIsReadFromThere) {
   const State state = written(arrived('v'), 64);
   const std::string_view record = records_.encode(key_, state);
   EXPECT_TRUE(record == copied_record(key_, state));
-  EXPECT_EQ(records_.share(record).bytes().data(), record.data());
+  EXPECT_EQ(Value::kept(record).bytes().data(), record.data());
   State read;
   ASSERT_TRUE(records_.decode(key_, record, &read));
   EXPECT_EQ(place_of_value(read), place_of_value(state));
@@ -75,7 +75,6 @@ TEST_F(LargeRecordsTest, WhatIsDamagedOrAnotherKeysIsRefused) {
   std::string damaged = copied_record(key_, state);
   damaged.back() = 'x';
   const Value frame = Value::adopted(std::move(damaged));
-  records_.add(frame);
   State read;
   EXPECT_FALSE(records_.decode(key_, frame.bytes(), &read));
   EXPECT_FALSE(records_.decode(key_, frame.bytes(), &read)) << "the second time too";
@@ -101,10 +100,34 @@ TEST_F(LargeRecordsTest, AHintIsDeliveredAsWhatWasReadWithIt) {
 }
 
 TEST_F(LargeRecordsTest, WhatIsSharedOutlivesTheTurn) {
-  const Value kept = records_.share(records_.encode(key_, written(arrived('v'), 64)));
+  const Value kept = Value::kept(records_.encode(key_, written(arrived('v'), 64)));
   records_.clear();
   EXPECT_TRUE(has_right_checksum(key_, kept.bytes()));
-  EXPECT_NE(records_.share(kept.bytes()).bytes().data(), kept.bytes().data());
+  EXPECT_EQ(Value::kept(kept.bytes()).bytes().data(), kept.bytes().data());
+}
+
+TEST_F(LargeRecordsTest, OneOfSeveralLargeValuesIsFoundAgain) {
+  State state = written(arrived('a'), 64);
+  const NewVersion beside{Dot{128, 8}, 0, arrived('b'), kTypeString};
+  apply_put(state, ClientContext{}, beside.dot, &beside);
+  ASSERT_EQ(state.siblings.size(), 2U);
+  const std::string_view record = records_.encode(key_, state);
+  EXPECT_EQ(records_.find(key_, state).data(), record.data());
+  state.siblings.front().value = arrived('c');
+  EXPECT_TRUE(records_.find(key_, state).empty());
+}
+
+TEST(LargeValue, SharesItsBlockUnlessItIsASmallPartOfIt) {
+  const Value all = Value::copied(std::string(8 * kLargeValueBytes, 'v'));
+  const std::string_view half = all.bytes().substr(4 * kLargeValueBytes);
+  const std::string_view eighth = all.bytes().substr(7 * kLargeValueBytes);
+  EXPECT_EQ(Value::copied(half).bytes().data(), half.data());
+  EXPECT_NE(Value::copied(eighth).bytes().data(), eighth.data());
+  EXPECT_EQ(Value::kept(eighth).bytes().data(), eighth.data());
+  const std::string elsewhere(kLargeValueBytes, 'e');
+  EXPECT_FALSE(Value::traced(elsewhere).is_owned());
+  EXPECT_TRUE(Value::kept(elsewhere).bytes() == elsewhere);
+  EXPECT_NE(Value::kept(elsewhere).bytes().data(), elsewhere.data());
 }
 
 }  // namespace

@@ -7,6 +7,8 @@
 
 #include "tests/unit/resp/parser_harness.h"
 
+#include "protocol/record/block_tracing.h"
+
 namespace kindred {
 namespace {
 
@@ -263,6 +265,7 @@ TEST(RequestParser, LargeArgumentsComeWholeHoweverTheyAreCut) {
 }
 
 TEST(RequestParser, ALargeArgumentIsSharedAndOutlivesItsRequest) {
+  trace_large_blocks();
   const RequestLimits limits;
   RequestParser parser(limits);
   Request request;
@@ -273,8 +276,8 @@ TEST(RequestParser, ALargeArgumentIsSharedAndOutlivesItsRequest) {
   ASSERT_EQ(parser.next(request), ParseStatus::kRequest);
   EXPECT_EQ(parser.buffered_bytes(), 0U);
   EXPECT_GT(parser.capacity_bytes(), kLargeValueBytes);
-  EXPECT_FALSE(parser.share(request.args[0]).is_owned());
-  const Value kept = parser.share(request.args[1]);
+  EXPECT_FALSE(Value::traced(request.args[0]).is_owned());
+  const Value kept = Value::traced(request.args[1]);
   EXPECT_EQ(kept.bytes().data(), request.args[1].data());
   parser.shrink_idle();
   EXPECT_EQ(parser.capacity_bytes(), 0U);

@@ -7,6 +7,7 @@
 
 #include "protocol/peer/frame_reader.h"
 #include "protocol/peer/part_reader.h"
+#include "protocol/record/hash.h"
 #include "server/node/large_work.h"
 #include "server/node/transfers.h"
 
@@ -17,14 +18,21 @@ LargeFrame frame_of(MessageId id, size_t size) {
   std::string bytes;
   encode_frame(FrameKind::kData, {1, 1}, std::string(size, static_cast<char>('a' + id % 26)),
                &bytes);
-  const auto owner = std::make_shared<const std::string>(std::move(bytes));
-  const std::string_view whole(*owner);
-  const size_t begin = whole.size() / 3;
-  return {owner, whole.substr(0, begin), Value::copied(whole.substr(begin)), {}, id};
+  const std::string_view all(bytes);
+  const size_t begin = all.size() / 3;
+  return {std::string(all.substr(0, begin)), {Value::copied(all.substr(begin))}, id};
 }
 
 std::string bytes_of(const LargeFrame& frame) {
-  return std::string(frame.begin) + std::string(frame.rest.bytes());
+  return frame.begin + std::string(frame.rest.front().bytes());
+}
+
+std::string next_part(PartQueue& queue) {
+  while (!queue.is_ready()) {
+  }
+  std::string part;
+  queue.next_part(&part);
+  return part;
 }
 
 /// What a receiver puts together again.
@@ -32,8 +40,7 @@ std::string joined(PartQueue& queue, size_t parts) {
   FrameReader reader;
   std::string joined;
   for (; parts > 0 && !queue.empty(); --parts) {
-    std::string part;
-    queue.next_part(&part);
+    const std::string part = next_part(queue);
     const std::span<char> room = reader.writable(part.size());
     std::memcpy(room.data(), part.data(), part.size());
     reader.commit(part.size());
@@ -109,14 +116,13 @@ class ResumedFrameTest : public ::testing::Test {
     write.id = id;
     write.key.key = "k";
     write.record = record;
-    return large_frame_of(write, Value::copied(record), {1, 1});
+    return large_frame_of(write, {1, 1});
   }
   /// Hands so many parts from the queue to the reader, and its offers back.
   FrameStatus pass(PartQueue& queue, PartReader& reader, size_t parts) {
     FrameStatus status = FrameStatus::kNeedMore;
     for (; parts > 0 && status == FrameStatus::kNeedMore; --parts) {
-      std::string part;
-      queue.next_part(&part);
+      const std::string part = next_part(queue);
       FrameHeader header;
       EXPECT_EQ(read_frame_header(part, kFramePayloadBytesMax, &header), FrameError::kNone);
       const std::string_view payload = std::string_view(part).substr(kFrameHeaderBytes);
@@ -161,7 +167,9 @@ TEST_F(ResumedFrameTest, GoesOnWhereItWasHoweverOftenItIsInterrupted) {
   ASSERT_EQ(finish(last), FrameStatus::kFrame);
   EXPECT_LT(passed_bytes_, 3 * kPartBytes + 1000);
   const auto assembled = reader_.take();
-  EXPECT_TRUE(std::string_view(assembled->data() + kHeadRoomBytes, last.size()) == bytes_of(last));
+  std::string sealed = bytes_of(last);
+  store_frame_checksum(hash64(std::string_view(sealed).substr(kFrameSummedFrom)), sealed.data());
+  EXPECT_TRUE(std::string_view(assembled->data() + kHeadRoomBytes, last.size()) == sealed);
 }
 
 TEST_F(ResumedFrameTest, AnotherRecordIsSentFromItsBeginning) {

@@ -33,7 +33,7 @@ TEST(PeerMessages, SurviveTheirBytes) {
 }
 
 TEST(PeerMessages, PublicationsSurviveTheirBytes) {
-  const Publication publication{true, "chan\r\nnel", std::string("\0message", 8)};
+  const Publication publication{true, "chan\r\nnel", std::string_view("\0message", 8)};
   const std::string bytes = encode_publication(publication);
   Publication read;
   ASSERT_TRUE(decode_publication(bytes, &read));

@@ -150,6 +150,10 @@ class ScriptedService final : public NodeService {
   void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
   void prefetch(std::span<const KeyRef> keys) override { prefetches_ += keys.size(); }
+  void run_aside(ClientToken token, std::function<void()> job) override {
+    job();
+    client_.number_done(token, 0);
+  }
 
  private:
   ServiceClient& client_;

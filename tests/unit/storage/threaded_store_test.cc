@@ -195,15 +195,19 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsToldAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
-TEST_F(ThreadedStoreTest, ALargeStateIsSeenBeforeItHasARecordAndLoadedWithoutACopy) {
+TEST_F(ThreadedStoreTest, ALargeHintIsSeenBeforeItHasARecordAndACopyIsLoadedWithItsRecord) {
   const State state = state_of(std::string(kLargeValueBytes, 'l'), 1);
   EXPECT_EQ(store_->store_unencoded(key("k"), state, Durability::kSynced, 1),
             StoreStatus::kPending);
   State seen;
-  ASSERT_EQ(store_->try_load(key("k"), &seen), LoadStatus::kLoaded);
-  EXPECT_EQ(seen.siblings[0].value.bytes().data(), state.siblings[0].value.bytes().data());
-  deliver_stores(1);
+  EXPECT_EQ(store_->try_load(key("k"), &seen), LoadStatus::kPending);
   store_->load(key("k"), 2);
+  KeyRef hint = key("k");
+  hint.hint_for = 7;
+  EXPECT_EQ(store_->store_unencoded(hint, state, Durability::kSynced, 3), StoreStatus::kPending);
+  ASSERT_EQ(store_->try_load(hint, &seen), LoadStatus::kLoaded);
+  EXPECT_EQ(seen.siblings[0].value.bytes().data(), state.siblings[0].value.bytes().data());
+  deliver_stores(2);
   deliver_loads(1);
   EXPECT_TRUE(client_.loads[0].value == value_in(state));
   EXPECT_TRUE(client_.was_load_owned);

@@ -1,0 +1,47 @@
+// An answer that copies large values is made on another thread (docs/design/large-values.md).
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "replication/coordinator/reads.h"
+
+namespace kindred {
+
+/// The answer follows in a later step, of the state that was read. The request may end before.
+[[gnu::noinline]] void Reads::answer_aside(Op& op, Now now) {
+  struct Telling {
+    KeyHolder key;
+    Value asked;
+    std::optional<Keyspace> keyspace;
+    ReadQuestion question;
+    Outcome outcome;
+    ReadConflict conflict = ReadConflict::kNone;
+  };
+  const auto telling = std::make_shared<Telling>();
+  ReadQuestion& question = telling->question = question_of(op, now);
+  telling->key.assign(question.key);
+  question.key = telling->key.ref();
+  telling->asked = Value::kept(question.bytes);
+  question.bytes = telling->asked.bytes();
+  if (question.keyspace != nullptr) {
+    question.keyspace = &telling->keyspace.emplace(*question.keyspace);
+  }
+  telling->outcome.strict = is_strictly_met(op.read.acks, op.read.rule);
+  telling->outcome.state = op.read.merged;
+  telling->outcome.state.own();
+  core_.large.run_aside({.key_hash = op.key.hash(),
+                         .bytes = value_bytes(op.read.merged),
+                         .compute =
+                             [telling, &resolvers = core_.ports](const auto& /*make_record*/) {
+                               telling->conflict =
+                                   tell_read(telling->question, resolvers, &telling->outcome);
+                             },
+                         .then =
+                             [this, telling, origin = op.origin](Now) {
+                               count(telling->conflict);
+                               parts_.requests.answer(origin, std::move(telling->outcome));
+                             }});
+  op.read.phase = Phase::kAnswered;
+}
+
+}  // namespace kindred
