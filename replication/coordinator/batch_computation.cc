@@ -169,6 +169,33 @@ ComputedBatch compute_beside_siblings(const BatchInput& input) {
   return computed;
 }
 
+size_t elements_in(const Operation& operation) {
+  if (const auto write = element_write_of(operation); write) {
+    return write->arguments;
+  }
+  size_t elements = 0;
+  if (TransactionProgram program; operation.modification == Modification::kTransaction &&
+                                  decode_program(operation.value.bytes(), &program)) {
+    for (const TransactionProgram::Action& action : program.actions) {
+      elements += 1 + elements_in(action.operation);
+    }
+  }
+  return elements;
+}
+
+/// Work aside is waited for by its bytes. Very many elements take much longer than those tell.
+bool has_many_elements(const BatchInput& input) {
+  constexpr size_t kMany = 4096;
+  size_t elements = 0;
+  for (const BatchInput::Key& key : input.keys) {
+    elements += key.state->siblings.size();
+  }
+  for (const Operation* request : input.requests) {
+    elements += elements_in(*request);
+  }
+  return elements > kMany;
+}
+
 bool is_one_string(const State& state) {
   return state.siblings.size() == 1 && state.siblings.front().is_register &&
          state.siblings.front().type == kTypeString;
@@ -205,6 +232,9 @@ uint64_t bytes_to_compute(const BatchInput& input) {
     }
     for (const Operation* request : input.requests) {
       bytes += request->value.size();
+    }
+    if (bytes >= kAsideBytesMin && has_many_elements(input)) {
+      return 0;
     }
   } else if (may_copy_value(first)) {
     bytes = bytes_to_copy(first, state.siblings.empty() ? nullptr : &state.siblings.front());

@@ -47,7 +47,9 @@ ReadConflict tell_read(const ReadQuestion& question, ShardPorts& resolvers, Outc
 }
 
 bool is_slow_to_tell(const ReadQuestion& question, const State& state) {
-  if (value_bytes(state) < kAsideBytesMin) {
+  // Work aside is waited for by its bytes. Very many elements take much longer than those tell.
+  constexpr size_t kMany = 4096;
+  if (state.siblings.size() > kMany || value_bytes(state) < kAsideBytesMin) {
     return false;
   }
   return has_elements(state) ? (question.flags & op_flag::kWantAnswer) != 0
