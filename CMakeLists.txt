@@ -22,6 +22,13 @@ set(KINDRED_SANITIZE "" CACHE STRING "Comma-separated sanitizers, such as addres
 # uses, and their objects are cached from build to build.
 option(KINDRED_PRECOMPILED_HEADERS "Precompile the libraries' most used headers" OFF)
 
+# Objects name their sources from the root, so all checkouts on a machine share one cache.
+add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
+find_program(KINDRED_CCACHE ccache)
+if(KINDRED_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${KINDRED_CCACHE})
+endif()
+
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror)
 # Release keeps assertions of invariants (KINDRED_ASSERT) and frame pointers for profilers.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-omit-frame-pointer -DNDEBUG")

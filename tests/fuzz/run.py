@@ -7,7 +7,6 @@ build/fuzz/corpus/<name>, so that a later run goes on from there. The kept corpu
 import argparse
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 
@@ -17,8 +16,6 @@ BUILD = ROOT / "build" / "fuzz"
 
 def build():
     configure = ["cmake", "--preset", "fuzz", "-Wno-dev", "--log-level=WARNING"]
-    if shutil.which("ccache"):
-        configure.append("-DCMAKE_CXX_COMPILER_LAUNCHER=ccache")
     subprocess.run(configure, cwd=ROOT, check=True)
     subprocess.run(["ninja", "-C", str(BUILD), "fuzzers"], check=True)
 

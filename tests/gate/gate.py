@@ -44,10 +44,7 @@ def tracked(*patterns):
 
 
 def configure(log, preset):
-    command = ["cmake", "--preset", preset, "-Wno-dev", "--log-level=WARNING"]
-    if shutil.which("ccache"):
-        command.append("-DCMAKE_CXX_COMPILER_LAUNCHER=ccache")
-    return runner.run(log, command)[0]
+    return runner.run(log, ["cmake", "--preset", preset, "-Wno-dev", "--log-level=WARNING"])[0]
 
 
 def build(log, preset, targets=()):
