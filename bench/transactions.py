@@ -2,7 +2,7 @@
 
 Three nodes with the default engine. python3-redis sends so many SETs in its default pipeline, which is
 a transaction, and in a plain one, in turn; the figure is the median of the ratios. Once the keys are of
-any partition, and once 250 of them share a hash tag, so that each transaction runs as one.
+any partition, and once they share a hash tag, so that each transaction runs as one.
 """
 
 import argparse
@@ -13,7 +13,7 @@ import redis
 import servers
 
 GOAL = 1.5
-KEYS = (("any partition", "key:{}", 1000), ("one partition", "{{tag}}key:{}", 250))
+KEYS = (("any partition", "key:{}", 1000), ("one partition", "{{tag}}key:{}", 1000))
 
 
 def seconds(client, key, writes, transaction):

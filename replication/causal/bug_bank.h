@@ -19,6 +19,11 @@
   X(coordinated_twice, "a passed-on write is coordinated at both nodes")                          \
   X(reads_show_later_writes, "a read shows what its client wrote behind it")                      \
   X(restamp_passes_followers, "a write that is stamped again passes later ones of its node")      \
+  X(kinds_overlap, "a pipeline's reads and writes of one key are under way at once")              \
+  X(follower_goes_its_own_way,                                                                    \
+    "a pipeline's next write of a key leaves later, or for another node")                         \
+  X(overtaken_write_runs, "a refused write runs though the next of its pipeline has")             \
+  X(restamp_passes_answered, "a write is stamped again above a later one that has succeeded")     \
   X(no_restamp, "an acknowledgement with a higher dot is ignored")                                \
   X(restamp_counts_old_acks, "acks of the first round count for the re-stamped write")            \
   X(modify_without_quorum_read, "read-modify-write reads only the local copy")                    \

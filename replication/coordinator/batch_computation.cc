@@ -184,8 +184,9 @@ size_t elements_in(const Operation& operation) {
 }
 
 /// Work aside is waited for by its bytes. Very many elements take much longer than those tell.
-bool has_many_elements(const BatchInput& input) {
+bool has_many_elements(const BatchInput& input, uint64_t bytes) {
   constexpr size_t kMany = 4096;
+  constexpr size_t kBytesLikeAnElement = 256;
   size_t elements = 0;
   for (const BatchInput::Key& key : input.keys) {
     elements += key.state->siblings.size();
@@ -193,7 +194,7 @@ bool has_many_elements(const BatchInput& input) {
   for (const Operation* request : input.requests) {
     elements += elements_in(*request);
   }
-  return elements > kMany;
+  return elements > std::max<uint64_t>(kMany, bytes / kBytesLikeAnElement);
 }
 
 bool is_one_string(const State& state) {
@@ -220,6 +221,17 @@ ComputedBatch compute_batch(const BatchInput& input) {
                                           : compute_beside_siblings(input);
 }
 
+ComputedBatch compute_on_loop(const BatchInput& input) {
+  const Operation& first = *input.requests.front();
+  if (first.modification != Modification::kTransaction ||
+      first.value.size() <= TransactionProgram::kCopiedBytesMax) [[likely]] {
+    return compute_batch(input);
+  }
+  ComputedBatch too_much;
+  too_much.outcomes.emplace_back().has_value = true;
+  return too_much;
+}
+
 uint64_t bytes_to_compute(const BatchInput& input) {
   const State& state = *input.keys.front().state;
   const Operation& first = *input.requests.front();
@@ -233,7 +245,7 @@ uint64_t bytes_to_compute(const BatchInput& input) {
     for (const Operation* request : input.requests) {
       bytes += request->value.size();
     }
-    if (bytes >= kAsideBytesMin && has_many_elements(input)) {
+    if (bytes >= kAsideBytesMin && has_many_elements(input, bytes)) {
       return 0;
     }
   } else if (may_copy_value(first)) {

@@ -42,6 +42,9 @@ struct ComputedBatch {
 
 /// What the requests make of what was seen. Changes nothing, so any thread may run it.
 [[nodiscard]] ComputedBatch compute_batch(const BatchInput& input);
+/// The same where others wait meanwhile. A transaction that brings more than may be copied is not
+/// run, and says so as TransactionResult does.
+[[nodiscard]] ComputedBatch compute_on_loop(const BatchInput& input);
 
 /// About what computing and making the records would copy.
 [[nodiscard]] uint64_t bytes_to_compute(const BatchInput& input);

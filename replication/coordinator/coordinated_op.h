@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
+#include <boost/intrusive/list_hook.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -18,11 +19,18 @@
 
 namespace kindred {
 
+struct CoordinatedOp;
 struct ModifyBatch;
+
+/// Tells a node's client connections apart. The requests of one take effect on each key in the
+/// order in which they came.
+using ConnectionId = uint64_t;
+inline constexpr ConnectionId kNoConnection = ~ConnectionId{0};
 
 /// Who waits for a request: a client of this node, or the node that passed it on.
 struct Origin {
   ClientToken client = 0;
+  ConnectionId connection = kNoConnection;
   NodeId passer = 0;  // 0: our own client
   MessageId passed_id = 0;
   bool as_fallback = false;  // the passer has no whole primary in reach
@@ -37,6 +45,20 @@ struct CutTurn {
     Outcome outcome;  // if the write comes through
   };
   std::vector<Sharer> sharers;
+};
+
+/// A request's place among those of its connection on its key (KeyLines).
+struct LinePlace {
+  ConnectionId connection = kNoConnection;  // none: it stands in no line
+  CoordinatedOp* before = nullptr;
+  CoordinatedOp* behind = nullptr;
+  CoordinatedOp* next_line = nullptr;  // of the last one: the last of another line in its bucket
+  NodeId runs_at = 0;                  // 0: nowhere
+  uint64_t left_us = 0;                // when it last left for there; 0: never
+  bool is_overtaken = false;           // one behind it has ended, and may have taken effect
+
+  bool is_under_way() const { return runs_at != 0; }
+  bool is_alone() const { return before == nullptr && behind == nullptr && !is_overtaken; }
 };
 
 /// A quorum read under way (Reads).
@@ -124,13 +146,13 @@ struct WriteState {
   boost::container::small_vector<NodeId, 3> waiting;  // asked to store, not answered
   boost::container::small_vector<NodeId, 3> refused;  // go by another epoch: to be asked again
   Dot dot;
-  Stamp first_stamp = 0;   // of a register write, before it was stamped again
   Dot highest;             // highest dot that an ack reported
   NewVersion version;      // while the write waits for acks, its value lies in kept_value
   std::string kept_value;  // its memory is used again
   bool has_version = false;
   bool is_register = false;
   bool had_quorum = false;    // before it is stamped again
+  bool is_replaced = false;   // by a later one of this node that has succeeded
   uint8_t effects = 0;        // of a SET or DPUT, by this copy
   bool covers_read = false;   // a SET that is no register write: it replaces what it read first
   CausalContext first_cover;  // of a register write: the state's context just after it
@@ -171,15 +193,19 @@ struct CoordinatedOp {
   enum class Stage : uint8_t {
     kElsewhere,  // waits for another node's outcome
     kDelayed,    // nothing is done yet: to be placed again once the epochs may agree
+    kHeld,       // nothing is done yet: waits for others of its line. Its time stands still
     kModifying,  // a read-modify-write: waits for its batch, or is part of it
     kQueued,     // nothing is done yet: waits for its turn, as owners are missing
     kReading,
     kWriting,
   };
+  using Hook = boost::intrusive::list_member_hook<
+      boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
   /// Memory that an entry not in use holds on to for values.
   static constexpr size_t kKeptBytesMax = 4096;
 
   uint64_t id = 0;
+  uint64_t arrival = 0;  // grows from request to request
   Origin origin;
   OpKind kind = OpKind::kRead;
   uint16_t flags = 0;  // the operation's
@@ -198,6 +224,8 @@ struct CoordinatedOp {
   boost::container::small_vector<NodeId, 3> tried;  // nodes that refused
   bool was_refused_by_epoch = false;                // one of them only because of its epoch
   uint64_t passed_on_us = 0;                        // when it was last, or patience began anew
+  uint64_t held_us = 0;                             // since when it is kHeld
+  LinePlace line;
 
   // ModifyBatches
   bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in
@@ -208,6 +236,7 @@ struct CoordinatedOp {
 
   ReadState read;
   WriteState write;
+  Hook open_register;  // among OpenRegisters
 
   /// What was asked under its id before counts no more.
   void forget_answers() {
@@ -230,7 +259,7 @@ struct CoordinatedOp {
     write.dot = Dot{};
     write.highest = Dot{};
     write.has_version = false;
-    write.is_register = false;
+    write.is_register = write.is_replaced = false;
     write.effects = 0;
     write.covers_read = false;
     write.keeps_hints_itself = false;
@@ -251,6 +280,7 @@ struct CoordinatedOp {
     if (write.home_record.size() != 0) [[unlikely]] {
       write.home_record = Value{};
     }
+    open_register.unlink();
     turn.reset();
     read.answer.reset();
     if (read.merged.siblings.capacity() > kManyElements) [[unlikely]] {

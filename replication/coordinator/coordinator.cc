@@ -28,7 +28,10 @@ MessageId message_id(const CoordinatedOp& op) {
 [[gnu::noinline]] bool can_run(PeerSkills skills, const Operation& operation) {
   if (operation.modification == Modification::kTransaction) {
     TransactionProgram program;
-    return !decode_program(operation.value.bytes(), &program) ||
+    if (!decode_program(operation.value.bytes(), &program)) {
+      return true;  // whoever runs it refuses it
+    }
+    return (skills.many_keys || program.keys.size() <= TransactionProgram::kFewKeysMax) &&
            std::all_of(program.actions.begin(), program.actions.end(),
                        [skills](const auto& action) {
                          return can_run(skills, action.operation) &&
@@ -117,6 +120,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
   op.deadline_us = now.mono_us + timeout_ms * kUsPerMs;
   op.goes_on_in_cuts = CutWrites::goes_on_in_cuts(operation);
   const uint64_t id = op.id;
+  requests_.lines().enter(op);
   placing_.place(op, operation, now);
   // What one node can answer is over by now, and needs no deadline.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
@@ -210,14 +214,16 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
   }
 }
 
-bool Coordinator::begin_woken_tries(Now now) {
+bool Coordinator::begin_woken(Now now) {
   const std::vector<uint64_t> due = core_.woken_tries.take_due(now.mono_us);
   for (const uint64_t id : due) {
     if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
       batches_.add(*op, now);
     }
   }
-  return !due.empty();
+  const bool any_held = requests_.lines().has_woken();
+  placing_.place_woken(now);
+  return any_held || !due.empty();
 }
 
 void Coordinator::on_new_partitions() {
@@ -231,7 +237,7 @@ void Coordinator::on_new_partitions() {
 }
 
 void Coordinator::on_new_cluster(Now now) {
-  for (const uint64_t id : requests_.ids()) {
+  for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->epoch != core_.epoch(op->key.partition())) {
       take_epoch(*op, now);
@@ -268,8 +274,8 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
     return fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
                 core_.copies_of(op.key.partition()), now);
   }
-  if (op.stage == Stage::kQueued) {
-    return;  // its queue places it again
+  if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
+    return;  // its queue or its line places it again
   }
   if (op.stage == Stage::kDelayed) {
     return placing_.place(op, op.operation, now);
@@ -300,7 +306,7 @@ void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_
 void Coordinator::on_peer_down(NodeId peer, Now now) {
   using Stage = CoordinatedOp::Stage;
   batches_.on_peer_down(peer, now);
-  for (const uint64_t id : requests_.ids()) {
+  for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op == nullptr) {
       continue;
@@ -361,6 +367,8 @@ void Coordinator::on_due(uint64_t id, Now now) {
       return fail(*op, OutcomeCode::kNoQuorumRead, op->quorum.modify_read, 0, now);
     case Stage::kQueued:
       return fail(*op, OutcomeCode::kOverloaded, 0, 0, now);
+    case Stage::kHeld:
+      return;
   }
 }
 
@@ -378,6 +386,7 @@ void Coordinator::on_wait(CoordinatedOp& op, Now now) {
       return writes_.on_wait(op, now);
     case Stage::kModifying:
     case Stage::kQueued:
+    case Stage::kHeld:
       return;
   }
 }

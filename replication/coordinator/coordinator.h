@@ -43,8 +43,10 @@ class Coordinator : private RequestRunner {
   void on_new_cluster(Now now);
   /// Keys may be of other partitions than before. Comes before on_new_cluster().
   void on_new_partitions();
-  /// Begins the requests of woken clients whose turn has come. True where there were any.
-  bool begin_woken_tries(Now now);
+  /// Begins the requests whose turn has come: of woken clients, and those that were held in their
+  /// lines. True where there were any.
+  bool begin_woken(Now now);
+  bool may_have_woken() { return !core_.woken_tries.empty() || requests_.lines().has_woken(); }
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && batches_.idle() && cut_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }

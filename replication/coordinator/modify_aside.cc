@@ -114,7 +114,7 @@ std::optional<ComputedBatch> ModifyBatches::compute_aside(Batch& batch, const Ba
     if (++batch.aside_tries > kAsideTriesMax) {
       if (!changes_one_string(input)) {
         batch.aside.reset();
-        return compute_batch(input);  // it must not starve beside small writes of its keys
+        return compute_on_loop(input);  // it must not starve beside small writes of its keys
       }
       fail_all(batch, OutcomeCode::kOverloaded, 0, 0, now);
       return std::nullopt;

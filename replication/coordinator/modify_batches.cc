@@ -41,23 +41,25 @@ bool ModifyBatches::find_keys(CoordinatedOp& request) const {
     request.modified.assign(1, request.key.hash());
     return true;
   }
-  std::vector<uint64_t> hashes;
   TransactionProgram program;
   if (!decode_program(request.operation.value.bytes(), &program)) {
     return false;
   }
-  for (auto key = program.keys.begin(); key != program.keys.end(); ++key) {
-    const bool is_twice = std::any_of(program.keys.begin(), key, [&key](const auto& other) {
-      return other.ref.hash == key->ref.hash && other.ref.key == key->ref.key;
-    });
-    if (is_twice || core_.placed(key->ref).partition != request.key.partition()) {
-      return false;
-    }
-    if (std::find(hashes.begin(), hashes.end(), key->ref.hash) == hashes.end()) {
-      hashes.push_back(key->ref.hash);
+  const auto name_of = [](const auto& key) { return std::pair(key.ref.hash, key.ref.key); };
+  const auto lies_apart = [&](const auto& key) {
+    return core_.placed(key.ref).partition != request.key.partition();
+  };
+  std::ranges::sort(program.keys, {}, name_of);
+  if (std::ranges::adjacent_find(program.keys, {}, name_of) != program.keys.end() ||
+      std::ranges::any_of(program.keys, lies_apart)) {
+    return false;
+  }
+  request.modified.clear();
+  for (const TransactionProgram::Key& key : program.keys) {
+    if (request.modified.empty() || request.modified.back() != key.ref.hash) {
+      request.modified.push_back(key.ref.hash);
     }
   }
-  request.modified.assign(hashes.begin(), hashes.end());
   return true;
 }
 

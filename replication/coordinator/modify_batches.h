@@ -163,7 +163,7 @@ class ModifyBatches {
   void begin_aside(const Batch& batch, const BatchInput& input);
 
   // modify_vote.cc
-  bool needs_vote(const Batch& batch) const;
+  bool needs_vote(const Batch& batch, const LookedWrite& write) const;
   void propose(Batch& batch, const LookedWrite& message, Now now);
   void on_decision(Batch& batch, Decision decision, const Proposals::Write& write, Now now);
   void write_agreed(Batch& batch, LookedWrite message, KeyLoads::Keys keys, std::span<HeldKey> held,

@@ -6,8 +6,9 @@
 
 namespace kindred {
 
-/// Not where every look meets this copy anyway.
-bool ModifyBatches::needs_vote(const Batch& batch) const {
+/// Not where every look meets this copy anyway, and its engine gets the write as one. Large records
+/// go there one by one: after a crash between two of them, the stored proposal brings the rest.
+bool ModifyBatches::needs_vote(const Batch& batch, const LookedWrite& write) const {
   if (batch.keys.size() == 1 || KINDRED_BUG(transaction_without_vote)) [[likely]] {
     return false;
   }
@@ -15,12 +16,12 @@ bool ModifyBatches::needs_vote(const Batch& batch) const {
   const Ack own = core_.ack_of(core_.self, partition, Durability::kMemory);
   const bool suffices = batch.quorum.write.needed == 1 && own.is_old_owner && own.is_new_owner &&
                         (!core_.is_moving(partition) || batch.quorum.write_new.needed == 1);
-  return !suffices && core_.shared_skills(partition).proposals &&
+  return (!suffices || has_large_record(write)) && core_.shared_skills(partition).proposals &&
          (!core_.is_moving(partition) || core_.holders(partition).size() <= kVotersMax);
 }
 
 void ModifyBatches::propose(Batch& batch, const LookedWrite& message, Now now) {
-  if (parts_.proposals.is_full()) {
+  if (parts_.proposals.is_full_for(message)) {
     return fail_all(batch, OutcomeCode::kOverloaded, 0, 0, now);
   }
   batch.phase = Batch::Phase::kProposing;

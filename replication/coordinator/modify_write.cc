@@ -105,7 +105,7 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   std::optional<ComputedBatch> done =
       input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin
           ? compute_aside(batch, input, now)
-          : compute_batch(input);
+          : compute_on_loop(input);
   if (!done) {
     return;
   }
@@ -196,7 +196,7 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
     return fail_all(batch, error, 0, 0, now);
   }
   const Outgoing sent = outgoing(batch, writes);
-  if (needs_vote(batch)) {
+  if (needs_vote(batch, sent.message)) {
     return propose(batch, sent.message, now);
   }
   const auto store_one = [&](size_t i) {

@@ -26,15 +26,6 @@ bool needs_copies(const CoordinatedOp& op) {
          op.kind == OpKind::kSpread || (op.kind == OpKind::kModify && !op.goes_on_in_cuts);
 }
 
-/// Whether an earlier request on its key waits to be placed again: a pipeline keeps its order.
-bool follows_delayed(Requests& requests, const CoordinatedOp& op) {
-  return std::ranges::any_of(requests.ids(), [&](uint64_t id) {
-    const CoordinatedOp& other = *requests.find(id);
-    return other.stage == CoordinatedOp::Stage::kDelayed && other.started_us < op.started_us &&
-           other.key.hash() == op.key.hash();
-  });
-}
-
 }  // namespace
 
 /// A write of which this node could keep nothing.
@@ -152,6 +143,9 @@ NodeId Placing::next_stand_in(const CoordinatedOp& op) {
 }
 
 void Placing::stand_in(CoordinatedOp& op, const Operation& operation, Now now) {
+  if (!take_turn(op, operation, core_.self, now)) {
+    return;
+  }
   const auto owners = core_.owners(op.key.partition());
   const auto absent = std::find_if(owners.begin(), owners.end(),
                                    [this](NodeId node) { return !core_.is_up(node); });
@@ -161,10 +155,39 @@ void Placing::stand_in(CoordinatedOp& op, const Operation& operation, Now now) {
 }
 
 void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (runs_here(op)) [[likely]] {
-    return runner_.run(op, operation, now);
+  if (!runs_here(op)) [[unlikely]] {
+    place_elsewhere(op, operation, now);
+  } else if (take_turn(op, operation, core_.self, now)) [[likely]] {
+    runner_.run(op, operation, now);
   }
-  place_elsewhere(op, operation, now);
+}
+
+/// False where its line does not let `node` run it now: it is held, or has failed.
+bool Placing::take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
+  const KeyLines::Turn turn = requests_.lines().take_turn(op, node, now);
+  if (turn == KeyLines::Turn::kLater) [[unlikely]] {
+    op.keep(operation);
+    op.stage = CoordinatedOp::Stage::kHeld;
+    op.held_us = now.mono_us;
+    op.turn.reset();  // those that it waits for may be queued behind it (CutQueues)
+  } else if (turn == KeyLines::Turn::kNever) [[unlikely]] {
+    requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
+  }
+  return turn == KeyLines::Turn::kNow;
+}
+
+void Placing::place_woken(Now now) {
+  while (requests_.lines().has_woken()) {
+    CoordinatedOp* op = requests_.find(requests_.lines().take_woken());
+    if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
+      continue;
+    }
+    op->started_us += now.mono_us - op->held_us;
+    op->deadline_us += now.mono_us - op->held_us;
+    op->stage = CoordinatedOp::Stage::kDelayed;
+    requests_.renew(*op);
+    place(*op, op->operation, now);
+  }
 }
 
 [[gnu::noinline]] void Placing::place_elsewhere(CoordinatedOp& op, const Operation& operation,
@@ -179,11 +202,7 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
     requests_.free(op);
     return requests_.refuse(origin);
   }
-  if (op.kind == OpKind::kModify && !busy_.empty() && busy_.contains(op.key.hash()) &&
-      follows_delayed(requests_, op)) [[unlikely]] {
-    op.keep(operation);
-    return delay(op, now);
-  }
+  requests_.lines().take_back(op);
   NodeId to = next_candidate(op);
   if (to == 0 && op.was_refused_by_epoch) {
     return delay(op, now);
@@ -206,7 +225,9 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, core_.owners_up(op.key.partition()),
                           now);
   }
-  pass_on(op, operation, to, as_fallback, now);
+  if (take_turn(op, operation, to, now)) {
+    pass_on(op, operation, to, as_fallback, now);
+  }
 }
 
 [[gnu::noinline]] void Placing::place_again(CoordinatedOp& op, Now now) {
@@ -237,6 +258,7 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
 /// node may be asked again, and a refusal of before that comes late, or twice, must not count.
 [[gnu::noinline]] void Placing::delay(CoordinatedOp& op, Now now) {
   requests_.renew(op);
+  requests_.lines().take_back(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
   op.tried.clear();
   op.was_refused_by_epoch = false;
@@ -342,7 +364,6 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       if (op->kind == OpKind::kModify && !KINDRED_BUG(first_owner_passed_over) &&
           now.mono_us <
               std::min(op->started_us + kCatchUpUs, (op->started_us + op->deadline_us) / 2)) {
-        busy_.insert_or_assign(op->key.hash(), Busy{from, now.mono_us});
         return delay(*op, now);
       }
       op->was_refused_by_epoch = true;  // another node may go by this one's epoch

@@ -32,8 +32,9 @@ class Placing {
   /// The same where what this node holds can't be read.
   void leave(CoordinatedOp& op, Now now);
   /// Places a request that is kept again a little later.
-  void be_patient(CoordinatedOp& op, Now now);
   void delay(CoordinatedOp& op, Now now);
+  /// Places the requests that were held, and whose turn has come (KeyLines).
+  void place_woken(Now now);
 
   void on_reply(NodeId from, const PassOnReply& reply, Now now);
   /// The request waits for a node that went down.
@@ -52,6 +53,8 @@ class Placing {
   };
 
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
+  [[nodiscard]] bool take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
+  void be_patient(CoordinatedOp& op, Now now);
   void place_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
   bool is_avoided(const CoordinatedOp& op, NodeId node) const;

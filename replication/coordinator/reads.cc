@@ -485,6 +485,7 @@ void Reads::judge(Op& op, Now now) {
   if (op.kind == OpKind::kModify || op.write.covers_read) {
     return parts_.runner.write_over_read(op, now);
   }
+  parts_.requests.lines().leave(op);
   ReadState& read = op.read;
   if (read.answer != nullptr) [[unlikely]] {
     Outcome answer = std::move(*read.answer);

@@ -8,6 +8,12 @@ namespace kindred {
 Requests::Requests(ShardCore& core)
     : core_(core), table_(core.config.shard_index, IdKind::kCoordinated, core.config.id_seed) {}
 
+std::vector<uint64_t> Requests::ids_by_arrival() {
+  std::vector<uint64_t> all = ids();
+  std::ranges::sort(all, {}, [this](uint64_t id) { return find(id)->arrival; });
+  return all;
+}
+
 [[gnu::noinline]] void Requests::renew(CoordinatedOp& op) {
   op.forget_answers();
   table_.renew(op);
@@ -55,11 +61,11 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
   if (op.turn == nullptr) [[likely]] {
-    table_.free(op);
+    free(op);
     return answer(origin, std::move(outcome));
   }
   const auto turn = std::move(op.turn);
-  table_.free(op);
+  free(op);
   answer(origin, turn.get(), std::move(outcome));
 }
 

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/key_lines.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
@@ -16,12 +17,22 @@ class Requests {
  public:
   explicit Requests(ShardCore& core);
 
-  CoordinatedOp& make() { return table_.make(); }
+  CoordinatedOp& make() {
+    CoordinatedOp& op = table_.make();
+    op.arrival = ++arrivals_;
+    return op;
+  }
   /// Null where nothing goes by this id any more.
   CoordinatedOp* find(uint64_t id) { return table_.find(id); }
-  void free(CoordinatedOp& op) { table_.free(op); }
+  void free(CoordinatedOp& op) {
+    lines_.leave(op);
+    table_.free(op);
+  }
+  KeyLines& lines() { return lines_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
+  /// The same in the order in which they came: what is asked anew keeps it.
+  std::vector<uint64_t> ids_by_arrival();
   template <typename Predicate>
   bool any_of(Predicate holds) const {
     return table_.any_of(holds);
@@ -58,6 +69,8 @@ class Requests {
   ShardCore& core_;
   OpTable<CoordinatedOp> table_;
   Deadlines deadlines_;
+  KeyLines lines_;
+  uint64_t arrivals_ = 0;
 };
 
 }  // namespace kindred

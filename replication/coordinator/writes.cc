@@ -27,15 +27,13 @@ State bare_write(const State& state, const Dot& dot) {
 Writes::Writes(ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
-      hints_(core, parts.requests, parts.own, parts.replica,
-             [this](Op& op, Now now) {
-               if (op.write.phase == Phase::kSent) {
-                 judge(op, now);
-               } else if (WriteHints::is_settled(op)) {
-                 parts_.requests.free(op);
-               }
-             }),
-      last_registers_(kLastRegisters) {}
+      hints_(core, parts.requests, parts.own, parts.replica, [this](Op& op, Now now) {
+        if (op.write.phase == Phase::kSent) {
+          judge(op, now);
+        } else if (WriteHints::is_settled(op)) {
+          parts_.requests.free(op);
+        }
+      }) {}
 
 [[gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
@@ -103,8 +101,7 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
   const NewVersion* version = write.has_version ? &write.version : nullptr;
   if (replaces_all) {
     write.is_register = true;
-    write.first_stamp = stamp;
-    last_registers_[op.key.ref().hash % kLastRegisters] = {op.key.ref().hash, stamp};
+    open_registers_.add(op);
     apply_register(state, write.dot, version);
     write.first_cover = state.context;
   } else {
@@ -184,6 +181,7 @@ void Writes::send(Op& op, std::string_view record, Now now) {
 }
 
 void Writes::finish(Op& op, Outcome&& outcome, Now now) {
+  open_registers_.remove(op, outcome.code == OutcomeCode::kOk);
   if (op.write.phase != Phase::kSent || op.kind == OpKind::kSpread) {
     return parts_.requests.end(op, std::move(outcome), now);
   }
@@ -192,6 +190,7 @@ void Writes::finish(Op& op, Outcome&& outcome, Now now) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
   const auto turn = std::move(op.turn);
+  parts_.requests.lines().leave(op);
   hints_.settle(op, now);
   parts_.requests.answer(origin, turn.get(), std::move(outcome));
 }
@@ -441,13 +440,8 @@ bool Writes::is_strict(const Op& op) const {
 
 void Writes::apply_again(Op& op, State& state, Now now) {
   WriteState& write = op.write;
-  std::vector<Op*> later;
-  if (was_followed(op) && !KINDRED_BUG(restamp_passes_followers)) {
-    later = followers(op);
-    if (later.empty()) {
-      // One that replaced it has ended, but may have failed.
-      return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
-    }
+  if (write.is_replaced && !KINDRED_BUG(restamp_passes_answered)) {
+    return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
   }
   const ActorId actor = parts_.own.actor(op);
   const bool departs =
@@ -461,35 +455,11 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   }
   write.dot = Dot{stamp, actor};
   write.version.dot = write.dot;
-  for (Op* follower : later) {
-    follower->write.highest = std::max(follower->write.highest, write.dot);  // it goes above too
+  if (!KINDRED_BUG(restamp_passes_followers)) {
+    open_registers_.push_followers(op);
   }
   apply_restamp(state, write.first_cover, write.dot, write.has_version ? &write.version : nullptr);
   store(op, before, state, now);
-}
-
-/// Whether this node has replaced since what the write wrote: a client that sends several writes of
-/// a key without waiting ends with its last.
-bool Writes::was_followed(const Op& op) const {
-  const uint64_t hash = op.key.ref().hash;
-  const LastRegister& last = last_registers_[hash % kLastRegisters];
-  return op.write.is_register && last.key_hash == hash && last.stamp > op.write.first_stamp;
-}
-
-/// The later register writes of its key that are still to be answered.
-std::vector<Writes::Op*> Writes::followers(const Op& op) {
-  std::vector<Op*> found;
-  for (const uint64_t id : parts_.requests.ids()) {
-    Op* other = parts_.requests.find(id);
-    const bool is_sent =
-        other->stage == Op::Stage::kWriting &&
-        (other->write.phase == Phase::kSent || other->write.phase == Phase::kLoadingAgain);
-    if (is_sent && other->write.is_register && other->write.first_stamp > op.write.first_stamp &&
-        other->key.ref().key == op.key.ref().key) {
-      found.push_back(other);
-    }
-  }
-  return found;
 }
 
 /// What is stored here already is gathered a quorum for under the new rules, also where this node

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/open_registers.h"
 #include "replication/coordinator/own_state.h"
 #include "replication/coordinator/placing.h"
 #include "replication/coordinator/quorums.h"
@@ -71,8 +72,6 @@ class Writes {
   void complete(Op& op, Now now);
   void stamp_again(Op& op, Now now);
   void apply_again(Op& op, State& state, Now now);
-  bool was_followed(const Op& op) const;
-  std::vector<Op*> followers(const Op& op);
   void carry(Op& op, const Operation& operation, const State& state, Now now);
   void spread(Op& op, const Operation& operation, const State& state, Now now);
   void store_first(Op& op, const LiveMark& before, const State& state, Now now);
@@ -81,17 +80,10 @@ class Writes {
   void send_to_refused(Op& op, std::string_view record);
   void note_stored(Op& op, bool ok, Now now);
 
-  /// A key's last register write here, by its first stamp.
-  struct LastRegister {
-    uint64_t key_hash = 0;
-    Stamp stamp = 0;
-  };
-  static constexpr size_t kLastRegisters = 1024;
-
   ShardCore& core_;
   const Parts parts_;
   WriteHints hints_;
-  std::vector<LastRegister> last_registers_;               // each key has one place it may be at
+  OpenRegisters open_registers_;
   std::unordered_map<uint64_t, uint16_t> storing_;         // local stores under way -> partition
   std::unordered_map<uint64_t, KeyHolder> storing_hints_;  // the same of hints coordinated from
 };

@@ -19,6 +19,7 @@ LoadStatus KeyLoads::try_load_held(const KeyRef& key, HeldKey* held) {
 
 LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
   held->clear();
+  held->reserve(keys.size());
   for (const KeyRef& key : keys) {
     const LoadStatus status = try_load_held(key, &held->emplace_back());
     if (status != LoadStatus::kLoaded) {
@@ -32,19 +33,27 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
 }
 
 void KeyLoads::wait(Keys keys, Then then) {
-  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
-  Loading& loading = loading_[token];
+  const uint64_t number = ++counter_;
+  Loading& loading = loading_[number];
   loading.then = std::move(then);
   loading.keys.resize(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     loading.keys[i].key.assign(keys[i]);
     core_.key_changes.watch(keys[i].hash);
   }
-  while (loading.awaited + 1 < keys.size() &&
-         core_.large_keys.find(keys[loading.awaited]) != nullptr) {
-    ++loading.awaited;
+  size_t first = 0;
+  while (first + 1 < keys.size() && core_.large_keys.find(keys[first]) != nullptr) {
+    ++first;
   }
-  core_.ports.load(loading.keys[loading.awaited].key.ref(), token);  // the others follow it
+  ask_engine(number, first);  // the others follow it
+}
+
+void KeyLoads::ask_engine(uint64_t number, size_t key) {
+  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
+  Loading& loading = loading_.at(number);
+  ++loading.awaited;
+  asked_[token] = {number, key};
+  core_.ports.load(loading.keys[key].key.ref(), token);
 }
 
 void KeyLoads::hold(Loading::Key& key, State&& state) {
@@ -55,8 +64,8 @@ void KeyLoads::hold(Loading::Key& key, State&& state) {
 }
 
 /// Loads what is missing, and again what has changed meanwhile, until all is there in one step.
-void KeyLoads::go_on(uint64_t token, Now now) {
-  Loading& loading = loading_.at(token);
+void KeyLoads::go_on(uint64_t number, Now now) {
+  Loading& loading = loading_.at(number);
   for (size_t i = 0; i < loading.keys.size(); ++i) {
     Loading::Key& key = loading.keys[i];
     const bool is_current = core_.large_keys.find(key.key.ref()) != nullptr ||
@@ -67,27 +76,31 @@ void KeyLoads::go_on(uint64_t token, Now now) {
     State state;
     const LoadStatus status = try_load_one(key.key.ref(), &state);
     if (status == LoadStatus::kPending) {
-      loading.awaited = i;
-      return core_.ports.load(key.key.ref(), token);
+      ask_engine(number, i);
+      continue;
     }
     if (status != LoadStatus::kLoaded) {
-      return end(token, status, now);
+      return end(number, status, now);
     }
     if (core_.keep_if_large(key.key.ref(), state) == nullptr) {
       hold(key, std::move(state));
     }
   }
-  end(token, LoadStatus::kLoaded, now);
+  if (loading.awaited == 0) {
+    end(number, LoadStatus::kLoaded, now);
+  }
 }
 
 void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, Now now) {
-  const auto place = loading_.find(token);
+  const auto asked = asked_.extract(token);
+  const auto place = asked.empty() ? loading_.end() : loading_.find(asked.mapped().loading);
   if (place == loading_.end()) {
     return;
   }
-  Loading::Key& key = place->second.keys[place->second.awaited];
+  auto& [number, loading] = *place;
+  Loading::Key& key = loading.keys[asked.mapped().key];
   if (core_.settle_load(key.key.ref(), status) != LoadStatus::kLoaded) {
-    return end(token, LoadStatus::kFailed, now);
+    return end(number, LoadStatus::kFailed, now);
   }
   if (core_.large_keys.find(key.key.ref()) == nullptr) {
     State current = state;
@@ -96,11 +109,13 @@ void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, 
       hold(key, std::move(current));
     }
   }
-  go_on(token, now);
+  if (--loading.awaited == 0) {
+    go_on(number, now);
+  }
 }
 
-void KeyLoads::end(uint64_t token, LoadStatus status, Now now) {
-  Loading loading = std::move(loading_.extract(token).mapped());
+void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
+  Loading loading = std::move(loading_.extract(number).mapped());
   std::vector<KeyRef> keys;
   std::vector<HeldKey> held(loading.keys.size());
   for (size_t i = 0; i < held.size(); ++i) {
@@ -130,7 +145,7 @@ void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
 }
 
 void KeyLoads::on_new_partitions() {
-  for (auto& [token, loading] : loading_) {
+  for (auto& [number, loading] : loading_) {
     for (Loading::Key& one : loading.keys) {
       one.key.place(core_.placed(one.key.ref()).partition);
     }

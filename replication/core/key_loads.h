@@ -82,17 +82,25 @@ class KeyLoads {
       uint64_t changes = 0;
     };
     std::vector<Key> keys;
-    size_t awaited = 0;  // the key that the engine reads now
+    size_t awaited = 0;  // so many the engine reads now
     Then then;
   };
 
+  /// One key that the engine reads.
+  struct Asked {
+    uint64_t loading = 0;
+    size_t key = 0;
+  };
+
+  void ask_engine(uint64_t number, size_t key);
   [[nodiscard]] LoadStatus try_load_held(const KeyRef& key, HeldKey* held);
   void hold(Loading::Key& key, State&& state);
-  void go_on(uint64_t token, Now now);
-  void end(uint64_t token, LoadStatus status, Now now);
+  void go_on(uint64_t number, Now now);
+  void end(uint64_t number, LoadStatus status, Now now);
 
   ShardCore& core_;
-  std::unordered_map<uint64_t, Loading> loading_;          // by token
+  std::unordered_map<uint64_t, Loading> loading_;          // by a number of its own
+  std::unordered_map<uint64_t, Asked> asked_;              // by token
   std::unordered_map<uint64_t, ThenHints> reading_hints_;  // the same
   uint64_t counter_;
 };

@@ -14,11 +14,12 @@ struct PeerSkills {
   bool changes = true;  // takes changes of large collections (LookedWrite::follows)
   /// Takes Proposal, Votes, Fetch::ended_ms, PassOnStatus::kQueued, transactions on versions.
   bool proposals = true;
-  bool ceilings = true;  // takes FetchRangeReply::ceilings
+  bool ceilings = true;   // takes FetchRangeReply::ceilings
+  bool many_keys = true;  // runs transactions of more than TransactionProgram::kFewKeysMax keys
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals && ceilings;
+           proposals && ceilings && many_keys;
   }
 };
 

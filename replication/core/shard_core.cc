@@ -211,6 +211,7 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
       shared.hyperloglogs = shared.hyperloglogs && skills.hyperloglogs;
       shared.changes = shared.changes && skills.changes;
       shared.proposals = shared.proposals && skills.proposals;
+      shared.many_keys = shared.many_keys && skills.many_keys;
     }
   }
   return shared;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -13,6 +14,15 @@ namespace kindred {
 
 /// A longer record can't be sent to the other owners, so it is not stored either.
 inline constexpr size_t kRecordBytesMax = (size_t{1} << 30) - (size_t{1} << 20);
+
+/// A longer record goes to the engine by itself: others' writes would notice it in their batch.
+inline constexpr size_t kLargeRecordBytes = size_t{1} << 20;
+
+inline bool has_large_record(const LookedWrite& write) {
+  return std::ranges::any_of(write.entries, [](const RangeEntry& entry) {
+    return entry.record.size() > kLargeRecordBytes;
+  });
+}
 
 /// What a shard asks its driver about large records. As it stands here: for a driver that copies,
 /// and to which they come at once. Calls are made from within a step, on the shard's thread.

@@ -38,8 +38,8 @@ bool has_spoken(VoterSet voters, const VoteCount& before, const VoteCount& after
 
 }  // namespace
 
-bool Proposals::is_full() const {
-  return open_bytes_ > kOpenBytesMax;
+bool Proposals::is_full_for(const LookedWrite& write) const {
+  return open_bytes_[has_large_record(write)] > kOpenBytesMax;
 }
 
 bool Proposals::has_guarded(const Dot& dot) const {
@@ -63,7 +63,7 @@ bool Proposals::may_have_forgotten(const Proposal& message) const {
 
 Proposals::Open& Proposals::open(Write write, Now now) {
   const Proposal& message = write->message();
-  open_bytes_ += write->size_bytes();
+  open_bytes_[has_large_record(message)] += write->size_bytes();
   Open& proposal = open_[message.dot];
   proposal.electorate = {message.of_old, message.of_new};
   proposal.self = voter_of(message.voters, core_.self);
@@ -179,6 +179,9 @@ void Proposals::propose(const LookedWrite& write, const ResolvedQuorum& quorum, 
   proposal.proposer = core_.self;
   proposal.decided = std::move(decided);
   begin_to_guard(proposal);
+  if (proposal.electorate.is_quorum(proposal.count.guards)) {
+    proposal.due_us = now.mono_us;  // it decides alone, and no answer has to come
+  }
   tell_others(proposal, /*with_write=*/true);
 }
 
@@ -186,7 +189,7 @@ void Proposals::on_proposal(NodeId from, const Proposal& message, bool may_guard
   if (const auto known = open_.find(message.dot); known != open_.end()) {
     return take_in(known->second, from, message.count, /*is_asked=*/true, now);
   }
-  if (ended_.contains(message.dot) || is_full()) {
+  if (ended_.contains(message.dot) || is_full_for(message)) {
     return answer_ended(from, votes_on(message, {}));
   }
   const bool is_new = !may_have_forgotten(message);
@@ -364,7 +367,7 @@ void Proposals::close(Open& proposal, Now now) {
   if (proposal.record) {
     erase_record(*proposal.record);
   }
-  open_bytes_ -= kept->size_bytes();
+  open_bytes_[has_large_record(write)] -= kept->size_bytes();
   open_.erase(write.dot);
   for (const RangeEntry& entry : write.entries) {
     core_.guarded.remove(entry.key.hash, write.dot);

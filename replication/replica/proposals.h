@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -33,13 +34,14 @@ class Proposals {
   bool may_have_forgotten(const Proposal& message) const;
   /// Guards again what a start found under KeyRef::proposal(). After the round marks.
   void restore(const KeyRef& key, const State& record, Now now);
-  /// So much waits for decisions that nothing more is proposed or held.
-  bool is_full() const;
+  /// So much waits for decisions that no such write is proposed or held. Those with large records
+  /// have a bound of their own, so they keep no others out.
+  bool is_full_for(const LookedWrite& write) const;
   /// Whether no look has passed the write of that dot at this copy.
   bool has_guarded(const Dot& dot) const;
 
   /// Puts a write that this node has just computed to the vote. Calls `decided` once, in a later
-  /// step; after kCommit that stores and sends it. This node alone must be no write quorum.
+  /// step; after kCommit that stores and sends it.
   void propose(const LookedWrite& write, const ResolvedQuorum& quorum, Decided decided, Now now);
   /// `may_guard`: this copy would take it as a LookedWrite.
   void on_proposal(NodeId from, const Proposal& message, bool may_guard, Now now);
@@ -113,7 +115,7 @@ class Proposals {
   LookTurns& turns_;
   Store store_;
   std::map<Dot, Open> open_;
-  size_t open_bytes_ = 0;
+  std::array<size_t, 2> open_bytes_{};  // by has_large_record()
   ProposalKeys record_keys_;
   std::map<StoreToken, Dot> storing_;
   uint64_t stores_ = 0;         // of records, so far

@@ -219,9 +219,11 @@ void Shard::set_storage(StorageTrouble trouble) {
   core_.has_unfit_tree = true;
 }
 
-void Shard::submit(ClientToken token, const Operation& operation, Now now) {
+void Shard::submit(ClientToken token, const Operation& operation, Now now,
+                   ConnectionId connection) {
   Origin origin;
   origin.client = token;
+  origin.connection = connection;
   submit_placed(origin, operation, now);
 }
 

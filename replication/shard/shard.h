@@ -96,8 +96,10 @@ class Shard {
   }
 
   /// A client's request on a key of this shard's partitions. Answered once through
-  /// ShardPorts::reply, perhaps within this call.
-  void submit(ClientToken token, const Operation& operation, Now now);
+  /// ShardPorts::reply, perhaps within this call. Those of one `connection` on one key keep their
+  /// order.
+  void submit(ClientToken token, const Operation& operation, Now now,
+              ConnectionId connection = kNoConnection);
   /// A page of keys in a partition of this shard, answered through ShardPorts::reply_scan.
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
   /// A client of this node waits for a key of this shard's partitions, or does so still or no more.
@@ -105,13 +107,13 @@ class Shard {
   /// has the client's worker in its top byte.
   void await(const Await& wait, Now now) { waits_.place(wait, now); }
   /// Wakes clients, of any node, whose keys have got something, and begins what woken ones
-  /// ask. Call it once the steps of a turn are done. True where requests began: they may have
-  /// ended, too.
+  /// ask, and what waited behind an answered request. Call it once the steps of a turn are done.
+  /// True where requests began: they may have ended, too.
   bool wake_clients(Now now) {
     if (core_.awaited.any_to_look_at()) {
       waits_.wake(now);
     }
-    return !core_.woken_tries.empty() && coordinator_.begin_woken_tries(now);
+    return coordinator_.may_have_woken() && coordinator_.begin_woken(now);
   }
   /// Which CopyNews are gathered from now on. Once the records were counted.
   void want_news(bool of_expiry, bool of_late_writes, Now now) {

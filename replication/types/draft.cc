@@ -114,8 +114,7 @@ bool Draft::end_command() {
 }
 
 bool Draft::is_too_much() const {
-  return keys_.size() > TransactionProgram::kKeysMax || actions_.size() > kDraftActionsMax ||
-         bytes_ > kDraftBytesMax;
+  return keys_.size() > kKeysMax || actions_.size() > kDraftActionsMax || bytes_ > kDraftBytesMax;
 }
 
 Operation Draft::transaction(bool has_lost) const {

@@ -20,6 +20,9 @@ namespace kindred {
 /// (docs/design/scripts.md).
 class Draft {
  public:
+  /// Fewer than a program may have: each is read in full, and again after each conflict.
+  static constexpr size_t kKeysMax = TransactionProgram::kFewKeysMax;
+
   using Action = TransactionProgram::Action;
 
   Draft() = default;

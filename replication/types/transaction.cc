@@ -138,6 +138,7 @@ class ProgramRun {
       workspaces_.emplace_back(*input.state, input.old, time, input.ttl_ms, Sight::kQuorum,
                                input.beside);
       keys_.push_back({input.conflicting});
+      value_bytes_ += value_bytes(*input.state);
     }
   }
 
@@ -166,7 +167,12 @@ class ProgramRun {
       key.has_siblings = key.has_siblings && keeps_siblings(action.operation, outcome);
       copied_ += copied_bytes(action, workspaces_[action.key]);
     }
-    overall->has_value = copied_ > TransactionProgram::kCopiedBytesMax;
+    // Each value may be told once. What is told beyond that counts as copied.
+    value_bytes_ += action.operation.value.size();
+    overall->has_value =
+        copied_ > TransactionProgram::kCopiedBytesMax ||
+        outcomes_.size() > std::min(value_bytes_ + TransactionProgram::kCopiedBytesMax,
+                                    TransactionProgram::kBytesMax);
     return !overall->has_value;
   }
 
@@ -218,6 +224,7 @@ class ProgramRun {
   ActionRunner runner_{workspaces_, limits_};
   std::string outcomes_;
   size_t copied_ = 0;
+  size_t value_bytes_ = 0;  // that the keys held, and that actions brought
   uint64_t end_moved_ms_ = 0;
 };
 

@@ -21,9 +21,13 @@ class VersionActions;
 /// Commands on keys of one partition that are carried out as one, if those of the keys that are
 /// watched are still as they were.
 struct TransactionProgram {
-  static constexpr size_t kKeysMax = 256;
+  static constexpr size_t kKeysMax = 1024;
+  /// The same at nodes without PeerSkills::many_keys.
+  static constexpr size_t kFewKeysMax = 256;
   /// By commands that change a part of a value, as nothing else runs meanwhile.
   static constexpr size_t kCopiedBytesMax = size_t{64} << 20;
+  /// Of a program, and of its outcome: one message carries each.
+  static constexpr size_t kBytesMax = size_t{768} << 20;
 
   struct Key {
     KeyRef ref;  // its partition is the operation's
@@ -76,7 +80,8 @@ struct TransactionInput {
 };
 struct TransactionResult {
   /// `applied` is false where a key has moved or an action was not as expected, or, with
-  /// `has_value`, where kCopiedBytesMax is too little; else its value holds the actions'.
+  /// `has_value`, where kCopiedBytesMax or kBytesMax is too little; else its value holds the
+  /// actions'.
   Outcome outcome;
   std::vector<Mutation>
       writes;                 // of each key: what the actions leave, over everything that was read

@@ -7,12 +7,14 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/command/introspection.h"
 #include "protocol/resp/number.h"
+#include "replication/ports/large_ports.h"
 #include "replication/types/transaction.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
@@ -38,8 +40,9 @@ constexpr std::string_view kNotAsOne =
     "TRACKING, CLIENT CACHING or SCRIPT FLUSH";
 
 /// Larger queues run as one only after WATCH: one message carries them, and one step runs them.
-constexpr size_t kBytesAsOneMax = size_t{16} << 20;
-constexpr size_t kCommandsAsOneMax = 4096;
+constexpr size_t kCommandsAsOneMax = 16'384;
+/// Without the large arguments, which no loop copies.
+constexpr size_t kSmallBytesAsOneMax = size_t{16} << 20;
 
 /// Writes the head of the reply; the session then runs the queue, whose replies follow.
 void start_transaction(Call& call) {
@@ -119,26 +122,29 @@ class RunAsOne final : public Stages {
 
   /// The key that is written last goes first: WAIT speaks of that one.
   void name_keys() {
-    for (const TransactionProgram::Action& action : program_.actions) {
-      if (action.operation.kind != OpKind::kRead) {
-        std::swap(keys_.front(), keys_[place_of(action.operation.key)]);
-      }
+    const auto last_write =
+        std::find_if(program_.actions.rbegin(), program_.actions.rend(),
+                     [](const auto& action) { return action.operation.kind != OpKind::kRead; });
+    const auto first = last_write == program_.actions.rend()
+                           ? keys_.end()
+                           : std::ranges::find(keys_, last_write->operation.key.key, &KeyRef::key);
+    if (first != keys_.end()) {
+      std::swap(keys_.front(), *first);
     }
+    std::unordered_map<std::string_view, size_t> places;
     for (const KeyRef& key : keys_) {
-      const auto seen = std::find_if(watched_.begin(), watched_.end(),
-                                     [&](const auto& one) { return one.is(key); });
-      const bool is_watched = seen != watched_.end();
-      program_.keys.push_back({key, is_watched, is_watched ? seen->witness : 0});
+      places.emplace(key.key, program_.keys.size());
+      program_.keys.push_back({key});
+    }
+    for (const WatchedKey& watched : watched_) {
+      TransactionProgram::Key& key = program_.keys[places.at(watched.name)];
+      key.is_watched = true;
+      key.expected = watched.witness;
     }
     for (TransactionProgram::Action& action : program_.actions) {
-      action.key = place_of(action.operation.key);
+      // The owner refuses a program with a key that its queue did not name.
+      action.key = places.try_emplace(action.operation.key.key, keys_.size()).first->second;
     }
-  }
-
-  size_t place_of(const KeyRef& wanted) const {
-    const auto found = std::find_if(keys_.begin(), keys_.end(),
-                                    [&](const KeyRef& key) { return key.key == wanted.key; });
-    return static_cast<size_t>(found - keys_.begin());
   }
 
   void tell(Call& call, const Outcome& outcome) {
@@ -177,7 +183,7 @@ void exec_as_one(Call& call, std::vector<KeyRef> keys) {
       std::ranges::all_of(actions, [&keys](const TransactionProgram::Action& action) {
         return action.operation.key.database == keys.front().database;
       });
-  if (!is_recorded && QueueDraft::suits(session.transaction())) {
+  if (!is_recorded && keys.size() <= Draft::kKeysMax && QueueDraft::suits(session.transaction())) {
     call.start(std::make_unique<QueueDraft>(call.hub(), std::move(keys), std::move(watched)));
   } else if (!is_recorded || (watched.empty() && actions.size() < 2)) {
     exec_apart(call, !watched.empty());
@@ -268,11 +274,22 @@ void exec_watched(Call& call, KeysOfTransaction found) {
   }
 }
 
+size_t small_bytes_of(const Transaction& transaction) {
+  size_t bytes = 0;
+  transaction.for_each([&bytes](const CommandSpec&, std::span<const std::string_view> args) {
+    for (const std::string_view arg : args) {
+      bytes += sizeof(std::string) + (arg.size() <= kLargeRecordBytes ? arg.size() : 0);
+    }
+  });
+  return bytes;
+}
+
 void exec_unwatched(Call& call, KeysOfTransaction found) {
   const Transaction& transaction = call.session().transaction();
   const bool fits = found.keys.size() <= TransactionProgram::kKeysMax &&
                     transaction.size() <= kCommandsAsOneMax &&
-                    transaction.queued_bytes() <= kBytesAsOneMax;
+                    transaction.queued_bytes() <= TransactionProgram::kBytesMax &&
+                    small_bytes_of(transaction) <= kSmallBytesAsOneMax;
   const bool is_one_script = found.has_script && found.on_keys == 1;  // isolated by itself
   if (fits && !found.keys.empty() && found.are_of_one_partition && !found.changes_all &&
       !found.reads_all && !is_one_script) {
@@ -338,7 +355,8 @@ bool ends_exec(Call& call, std::span<const Outcome> reads, std::span<const Watch
 bool ends_as_one(Call& call, const Outcome& outcome, bool is_watched) {
   const bool is_too_much =
       outcome.code == OutcomeCode::kOk && !outcome.applied && outcome.has_value;
-  if (!is_watched && (is_too_much || outcome.code == OutcomeCode::kMembersTooOld)) {
+  if (!is_watched && (is_too_much || outcome.code == OutcomeCode::kRecordTooLarge ||
+                      outcome.code == OutcomeCode::kMembersTooOld)) {
     start_transaction(call);
     return true;
   }

@@ -148,7 +148,7 @@ bool QueueDraft::read_missing_keys(Call& call) {
     refs_.push_back(commands_.key(found_names_.emplace_back(name)));
     fit = fit && lie_together(refs_.front(), refs_.back());
   }
-  if (fit && refs_.size() <= TransactionProgram::kKeysMax) {
+  if (fit && refs_.size() <= Draft::kKeysMax) {
     read_keys(call);
   } else {
     exec_apart(call, !watched_.empty());

@@ -144,7 +144,7 @@ bool ScriptRun::has_keys(Call& call, const CommandSpec& spec,
   }
   if (is_elsewhere) {
     run_apart(call);
-  } else if (keys_.size() + asked_.size() > TransactionProgram::kKeysMax) {
+  } else if (keys_.size() + asked_.size() > Draft::kKeysMax) {
     asked_.clear();
     give_up(kTooManyKeys);
     go_on(call);

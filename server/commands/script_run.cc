@@ -187,7 +187,7 @@ void ScriptRun::begin(Call& call) {
       }
     }
   }
-  if (asked_.size() > TransactionProgram::kKeysMax) {
+  if (asked_.size() > Draft::kKeysMax) {
     fail(call, "ERR " + std::string(kTooManyKeys));
     return;
   }

@@ -32,6 +32,7 @@ inline constexpr uint64_t kNews = 8192;  // takes NewsMessage, and knows databas
 inline constexpr uint64_t kProposals = 16384;  // takes Proposal and Votes
 inline constexpr uint64_t kResumes = 32768;    // takes frames of kinds kPartsKept and kPartsSkipped
 inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceilings
+inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -39,7 +40,7 @@ inline constexpr uint64_t kCapabilities =
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
-    capability::kCeilings;
+    capability::kCeilings | capability::kManyKeys;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

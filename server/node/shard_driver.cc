@@ -110,13 +110,14 @@ bool ShardDriver::deliver_storage() {
   return store_.deliver(*this);
 }
 
+// Frames go first: the storage thread that is woken may take this thread's core.
 void ShardDriver::flush() {
-  store_.flush();
   for (PeerOutput& output : outputs_) {
     if (output.builder.message_count() > 0) {
       finish_frame(output);
     }
   }
+  store_.flush();
   large_key_hash_ = 0;
 }
 

@@ -67,14 +67,19 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
 
 /// What this node now stores, or coordinates, for a peer.
 void ShardDriver::note_large(NodeId from, const Message& message) {
-  if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
-    if (write->record.size() > kPartBytes && write->id != 0) {
-      large_work_.begin(from, write->id, write->record.size(), outlet_.now().mono_us);
+  const auto begin = [&](MessageId id, size_t bytes) {
+    if (bytes > kPartBytes && id != 0) {
+      large_work_.begin(from, id, bytes, outlet_.now().mono_us);
     }
-  } else if (const auto* request = std::get_if<PassOn>(&message); request != nullptr) {
-    if (request->operation != nullptr && request->operation->value.size() > kPartBytes) {
-      large_work_.begin(from, request->id, request->operation->value.size(), outlet_.now().mono_us);
-    }
+  };
+  if (const auto* write = std::get_if<Replicate>(&message)) {
+    begin(write->id, write->record.size());
+  } else if (const auto* request = std::get_if<PassOn>(&message); request && request->operation) {
+    begin(request->id, request->operation->value.size());
+  } else if (const auto* looked = std::get_if<LookedWrite>(&message)) {
+    begin(looked->id, message_bytes_max(message));
+  } else if (const auto* proposal = std::get_if<Proposal>(&message)) {
+    begin(proposal->id, message_bytes_max(message));
   }
 }
 
@@ -84,6 +89,8 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   } else if (const auto* reply = std::get_if<PassOnReply>(&answer);
              reply != nullptr && reply->status != PassOnStatus::kQueued) {
     large_work_.end(to, reply->id);
+  } else if (const auto* votes = std::get_if<Votes>(&answer); votes != nullptr) {
+    large_work_.end(to, votes->id);
   }
 }
 

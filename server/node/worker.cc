@@ -50,6 +50,11 @@ Durability durability_of(const Config& config, const plugins::Capabilities& engi
   return Durability::kMemory;
 }
 
+/// Of a token with its origin: the worker and its session.
+ConnectionId connection_of(ClientToken token) {
+  return token >> (TokenParts::kSlotBits + TokenParts::kPartBits);
+}
+
 /// Reaping goes on without anti-entropy.
 uint64_t cycle_interval_ms(const Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
@@ -386,7 +391,8 @@ void Worker::submit(ClientToken token, const Operation& operation) {
   if (owner != setup_.index) {
     send_to(owner, ForwardedOperation(with_origin(token, setup_.index), operation));
   } else if (driver_) {
-    driver_->shard().submit(with_origin(token, setup_.index), operation, now_);
+    const ClientToken own = with_origin(token, setup_.index);
+    driver_->shard().submit(own, operation, now_, connection_of(own));
   } else {
     Outcome outcome;
     outcome.code = OutcomeCode::kNoReplicas;
@@ -476,7 +482,7 @@ void Worker::take_mail() {
 
 void Worker::handle(ForwardedOperation& asked) {
   if (driver_) {
-    driver_->shard().submit(asked.token, asked.settle(), now_);
+    driver_->shard().submit(asked.token, asked.settle(), now_, connection_of(asked.token));
     return;
   }
   Outcome outcome;

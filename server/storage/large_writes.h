@@ -7,12 +7,10 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/ports/large_ports.h"
 #include "server/storage/write_group.h"
 
 namespace kindred {
-
-/// A longer record is what others' writes would notice in the same batch.
-inline constexpr size_t kLargeRecordBytes = size_t{1} << 20;
 
 /// A worker's large writes on their way to the engine: each goes by itself, so that nobody else's
 /// write waits for it. Keeps the order: later writes of their keys, and range reads, which see all

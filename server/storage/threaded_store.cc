@@ -40,6 +40,13 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
     return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
   }
+  if (!loading_.empty() && loading_.contains(stored_key_)) [[unlikely]] {
+    return LoadStatus::kPending;  // the engine may have it by now, but who asked before goes first
+  }
+  if (absent_.contains(key.hash, stored_key_)) {
+    state->clear();
+    return LoadStatus::kLoaded;
+  }
   switch (engine_.try_get(stored_key_, &pinned_)) {
     case plugins::TryGet::kFound:
       if (pinned_.view().size() >= kAsideBytesMin) [[unlikely]] {
@@ -48,6 +55,7 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
       }
       return read_record(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
+      absent_.add(key.hash, stored_key_);
       state->clear();
       return LoadStatus::kLoaded;
     case plugins::TryGet::kWouldBlock:
@@ -76,8 +84,15 @@ LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& w
 }
 
 void ThreadedStore::ask_engine(std::string stored_key) {
+  Loading& loading = loading_.at(stored_key);
+  if (const GroupedWrite* write = find_unstored(stored_key); write != nullptr) {
+    // The reader may be quicker than the writer, and its answer come later.
+    loading.overtaken = true;
+    loading.record = write->encoded();
+    loading.record.own();
+  }
   StorageRead& read = loads_.emplace_back();
-  read.key_hash = loading_.at(stored_key).hash;
+  read.key_hash = loading.hash;
   read.stored_key = std::move(stored_key);
 }
 
@@ -145,6 +160,7 @@ StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Dur
 StoreStatus ThreadedStore::add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
                                      StoreToken token) {
   encode_stored_key(key, &stored_key_);
+  absent_.forget(key.hash);
   write->stored_key = stored_key_;
   write->durability = durability;
   write->wants_answer = durability != Durability::kMemory;
@@ -251,6 +267,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
 }
 
 void ThreadedStore::tell_storage(const plugins::Status& status, StoreClient& client) {
+  absent_ = {};  // a write that was refused may show after all
   client.storage_changed(trouble_of(status.code), status.text());
   if (status.code == plugins::StatusCode::kCorruption) {
     client.engine_damaged(status.text());

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "plugins/api/engine.h"
+#include "server/storage/absent_keys.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/large_writes.h"
 #include "server/storage/state_store.h"
@@ -87,6 +88,7 @@ class ThreadedStore final : public StateStore {
   plugins::Engine& engine_;
   const bool can_try_;
   KeyPrefetcher prefetcher_;
+  AbsentKeys absent_;
   plugins::PinnedValue pinned_;
   std::string stored_key_;
   KeyPartitions threads_partitions_;

@@ -42,6 +42,33 @@ TEST(CutWrites, TakeWhatNeedsNothingThatIsThere) {
   EXPECT_TRUE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kAtFirst));
 }
 
+TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
+  using node_test::Node;
+  Node node;
+  // These end in their order, so the next two take their places in the table the other way round.
+  node.submit(Node::read());
+  node.submit(Node::read());
+  for (const auto& fetch : node.ports.take<Fetch>()) {
+    node.answer(fetch, State());
+  }
+  node.shard().set_alive(2, false, node.now);
+  node.shard().set_alive(3, false, node.now);
+  for (const char* value : {"first", "last"}) {
+    ElementRequest put;
+    put.what = What::kPut;
+    put.arguments = {"f", value};
+    node.submit(Node::modify(Modification::kElements, 0, encode_request(put)));
+  }
+  ASSERT_EQ(node.ports.take<Fetch>().size(), 2U);
+  node.reown({1, 3, 2}, node.epoch() + 1);
+  for (const auto& fetch : node.ports.take<Fetch>()) {
+    node.answer(fetch, State(), FetchStatus::kNoHint);
+  }
+  const State held = node.ports.held("k");
+  ASSERT_EQ(held.siblings.size(), 1U);
+  EXPECT_TRUE(held.siblings[0].value.bytes().ends_with("last"));
+}
+
 TEST(CutWrites, LeaveWhatLooksFirstToThoseWhoSeeAQuorum) {
   const std::string score = score_bytes(1);
   EXPECT_FALSE(goes_on(kTypeHash, What::kPutIfAbsent, {"f", "1"}));

@@ -108,7 +108,7 @@ void Peer::send(NodeId to, const Message& message) {
   const std::string frame(builder.finish(origin));
   ++world_.messages;
   world_.bytes += frame.size() - kFrameHeaderBytes;
-  world_.later([this, frame, to] {
+  world_.carry(id_, to, [this, frame, to] {
     const bool is_lost = world_.loses_answers && world_.random() % 4 == 0;
     if (is_lost || (world_.is_cut && world_.is_cut(id_, to))) {
       return;

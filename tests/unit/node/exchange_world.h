@@ -222,7 +222,10 @@ class World {
   bool loses_answers = false;
   std::function<bool(NodeId from, NodeId to, const Message&)> drops;  // what is sent
   std::function<bool(NodeId from, NodeId to)> is_cut;  // asked when a message would arrive
-  bool pulls_documents = false;                        // who wants a newer document gets it
+  /// Takes each message on its way; calling `arrival` hands it to its receiver.
+  std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
+      [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
+  bool pulls_documents = false;  // who wants a newer document gets it
   ClusterDocument document;
   uint64_t randoms = 0;
   std::function<void(NodeId from, const Message&)> observe;  // each message sent

@@ -239,13 +239,14 @@ TEST(LookAfterAStart, WaitsForTheTimeOfTheCluster) {
 
 TEST(FirstOwnerThatIsBehind, IsWaitedForAndGetsAKeysRequestsInTheirOrder) {
   Node node({2, 1, 3});
-  node.submit(Node::modify(Modification::kAppend, 0, "a"));
+  node.submit(Node::modify(Modification::kAppend, 0, "a"), /*connection=*/1);
   const Sent first = node.ports.take<PassOn>().at(0);
   node.shard().receive(2, PassOnReply{first.as<PassOn>()->id, PassOnStatus::kBehind}, node.now);
   node.pass_ms(1);
-  node.submit(Node::modify(Modification::kAppend, 0, "b"));
+  node.submit(Node::modify(Modification::kAppend, 0, "b"), /*connection=*/1);
   for (int tick = 0; tick < 6; ++tick) {
     node.pass_ms(5);
+    node.shard().wake_clients(node.now);
   }
   std::string order;
   for (const Sent& sent : node.ports.take<PassOn>()) {

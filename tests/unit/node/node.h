@@ -146,8 +146,8 @@ class Node {
   }
 
   /// Returns the token under which it will be answered.
-  ClientToken submit(const Operation& asked) {
-    shard_.submit(++tokens_, asked, now);
+  ClientToken submit(const Operation& asked, ConnectionId connection = kNoConnection) {
+    shard_.submit(++tokens_, asked, now, connection);
     return tokens_;
   }
   void ack(const Sent& write, AckStatus status = AckStatus::kStored, const Dot& highest = {}) {

@@ -179,6 +179,26 @@ TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
   }
 }
 
+TEST(Write, TheLastOfThreeStaysThoughItIsAnsweredFirst) {
+  Node node;
+  std::vector<Sent> writes;
+  for (const char* value : {"a", "b", "c"}) {
+    node.submit(Node::set(value));
+    writes.push_back(node.ports.take<Replicate>().at(0));
+  }
+  node.ack(writes[2]);
+  for (int other = 0; other < 5000; ++other) {
+    const std::string name = std::to_string(other);
+    Operation set = Node::set("v");
+    set.key = Node::key(name);
+    node.submit(set);
+  }
+  node.ack(writes[0], AckStatus::kStored, node.ports.held("k").floor);
+  node.ack(writes[1]);
+  EXPECT_TRUE(node.replied(1) && node.replied(2));
+  EXPECT_EQ(text(node.ports.held("k").siblings.at(0).value), "c");
+}
+
 TEST(Write, OneThatWasReplacedNeedsItsQuorumAllTheSame) {
   Node node;
   Operation set = Node::set("a");

@@ -24,14 +24,15 @@ class SlowEngine final : public plugins::Engine {
     return {.persistent = true, .can_sync = true};
   }
   plugins::Status get(std::string_view key, std::string* value) override {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     const auto found = records_.find(std::string(key));
-    if (found == records_.end()) {
-      return plugins::Status(plugins::StatusCode::kNotFound);
-    }
-    *value = found->second;
-    return {};
+    const bool is_found = found != records_.end();
+    *value = is_found ? found->second : "";
+    lock.unlock();
+    after_get();
+    return plugins::Status(is_found ? plugins::StatusCode::kOk : plugins::StatusCode::kNotFound);
   }
+  plugins::TryGet try_get(std::string_view, plugins::PinnedValue*) override { return tried; }
   plugins::Status apply(const plugins::WriteBatch& batch, plugins::Durability durability) override {
     const std::lock_guard lock(mutex_);
     for (const auto& operation : batch) {
@@ -57,6 +58,9 @@ class SlowEngine final : public plugins::Engine {
   }
   plugins::Status erase(std::string_view, std::string_view) override { return {}; }
   plugins::EngineStats stats() override { return {}; }
+
+  plugins::TryGet tried = plugins::TryGet::kWouldBlock;
+  std::function<void()> after_get = [] {};
 
   std::vector<std::pair<size_t, plugins::Durability>> applied() {
     const std::lock_guard lock(mutex_);
@@ -127,6 +131,47 @@ TEST_F(ThreadedStoreTest, WhatIsOnItsWayIsWhatLoadsSee) {
   store_->load(key("k"), 9);
   deliver_loads(1);
   EXPECT_EQ(client_.loads, (std::vector<RecordingClient::Loaded>{{9, LoadStatus::kLoaded, "two"}}));
+}
+
+TEST_F(ThreadedStoreTest, NoLoadPassesOneOfItsKeyThatWaits) {
+  State state;
+  store_->load(key("k"), 1);
+  slow_->tried = plugins::TryGet::kNotFound;
+  EXPECT_EQ(store_->try_load(key("other"), &state), LoadStatus::kLoaded);
+  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
+  deliver_loads(1);
+  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
+}
+
+TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatWasOnItsWayWhenItBegan) {
+  std::promise<void> applying;
+  std::promise<void> read;
+  std::promise<void> stored;
+  hold(EngineCall::kApply, applying, read.get_future().share());
+  slow_->after_get = [&read, go = stored.get_future().share()] {
+    read.set_value();
+    go.wait();
+  };
+  EXPECT_EQ(store("k", "new", Durability::kSynced, 1), StoreStatus::kPending);
+  store_->load(key("k"), 2);
+  deliver_stores(1);
+  stored.set_value();
+  deliver_loads(1);
+  EXPECT_EQ(client_.loads.back().value, "new");
+}
+
+TEST_F(ThreadedStoreTest, AKeyIsKnownToBeAbsentUntilItIsWritten) {
+  State state;
+  slow_->tried = plugins::TryGet::kNotFound;
+  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
+  slow_->tried = plugins::TryGet::kWouldBlock;
+  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
+  KeyRef hint = key("k");
+  hint.hint_for = 7;
+  EXPECT_EQ(store_->try_load(hint, &state), LoadStatus::kPending);
+  EXPECT_EQ(store("k", "v", Durability::kSynced, 1), StoreStatus::kPending);
+  deliver_stores(1);
+  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
 }
 
 TEST_F(ThreadedStoreTest, OneTurnsWritesAreOneBatchAsDurableAsTheMostDemanding) {

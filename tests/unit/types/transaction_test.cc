@@ -141,6 +141,14 @@ TEST(Transaction, CopiesOnlySoMuchAtATime) {
   EXPECT_EQ(result.effect, Effect::kNothing);
 }
 
+TEST(Transaction, TellsAValueAgainOnlySoOften) {
+  const State state = live(std::string(TransactionProgram::kCopiedBytesMax / 2, 'v'));
+  const Operation get;
+  EXPECT_TRUE(run_steps(state, {get, get}, state).outcome.applied);
+  const Outcome outcome = run_steps(state, {get, get, get, get}, state).outcome;
+  EXPECT_TRUE(outcome.has_value && !outcome.applied);
+}
+
 /// Two keys, of which the first is watched.
 TransactionProgram on_two_keys(const State& seen) {
   TransactionProgram program;

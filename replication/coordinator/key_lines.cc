@@ -1,0 +1,100 @@
+#include "replication/coordinator/key_lines.h"
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// Whether `op` may leave for `node` while the one before it is not answered.
+bool may_follow(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node, Now now) {
+  if (!before.line.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
+    return false;
+  }
+  if (is_read(op.kind)) {
+    return true;
+  }
+  return (op.kind == OpKind::kSet || op.kind == OpKind::kModify) &&
+         ((before.line.runs_at == node && before.line.left_us == now.mono_us) ||
+          KINDRED_BUG(follower_goes_its_own_way));
+}
+
+/// Of a write that was taken back: those that left with it have to be back, too.
+KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
+  for (const CoordinatedOp* one = &op; one != nullptr && one->line.left_us != 0;
+       one = one->line.behind) {
+    if (one->line.is_overtaken && !KINDRED_BUG(overtaken_write_runs)) {
+      return KeyLines::Turn::kNever;
+    }
+    if (one->line.is_under_way()) {
+      return KeyLines::Turn::kLater;
+    }
+  }
+  return KeyLines::Turn::kNow;
+}
+
+}  // namespace
+
+[[gnu::noinline]] KeyLines::Turn KeyLines::turn_among_others(CoordinatedOp& op, NodeId node,
+                                                             Now now) {
+  take_back(op);
+  const CoordinatedOp* before = op.line.before;
+  const Turn turn = before == nullptr || may_follow(*before, op, node, now)
+                        ? (is_read(op.kind) ? Turn::kNow : turn_by_followers(op))
+                        : Turn::kLater;
+  if (turn == Turn::kNow) {
+    wake(op.line.behind);
+  }
+  return turn;
+}
+
+/// Reads have no order among each other, so one that is asked anew holds up no other.
+void KeyLines::take_back(CoordinatedOp& op) {
+  if (op.line.is_under_way() && !is_read(op.kind)) {
+    op.line.runs_at = 0;
+    wake_first_of(op.line.before);
+  }
+}
+
+[[gnu::noinline]] void KeyLines::leave_others(CoordinatedOp& op) {
+  CoordinatedOp* const before = op.line.before;
+  CoordinatedOp* const behind = op.line.behind;
+  if (behind != nullptr) {
+    behind->line.before = before;
+  } else if (before != nullptr) {
+    before->line.next_line = op.line.next_line;
+    last_of(op) = before;
+  } else {
+    last_of(op) = op.line.next_line;
+  }
+  if (before != nullptr) {
+    before->line.behind = behind;
+    before->line.is_overtaken |= op.line.is_under_way() || op.line.is_overtaken;
+    wake_first_of(before);
+  } else {
+    wake(behind);
+  }
+  op.line = {};
+}
+
+void KeyLines::wake(const CoordinatedOp* op) {
+  if (op != nullptr && op->stage == CoordinatedOp::Stage::kHeld) {
+    woken_.push_back(op->id);
+  }
+}
+
+/// The first of the line, unless one up to `op` is still under way.
+void KeyLines::wake_first_of(const CoordinatedOp* op) {
+  while (op != nullptr && !op->line.is_under_way() && op->line.before != nullptr) {
+    op = op->line.before;
+  }
+  wake(op);
+}
+
+uint64_t KeyLines::take_woken() {
+  const uint64_t id = woken_.front();
+  woken_.pop_front();
+  return id;
+}
+
+}  // namespace kindred

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace kindred {
+
+/// Stored keys that the engine was lately found not to hold. To find that out it looks everywhere,
+/// and a read-modify-write of a new key asks twice. `hash` is KeyRef::hash. One thread.
+class AbsentKeys {
+ public:
+  bool contains(uint64_t hash, std::string_view stored_key) const {
+    const size_t place = hash % kPlaces;
+    return hashes_[place] == hash && keys_[place] == stored_key;
+  }
+  /// May drive another one out.
+  void add(uint64_t hash, std::string_view stored_key) {
+    if (stored_key.size() <= kKeyBytesMax) {
+      hashes_[hash % kPlaces] = hash;
+      keys_[hash % kPlaces].assign(stored_key);
+    }
+  }
+  /// Whenever a key is written.
+  void forget(uint64_t hash) {
+    if (hashes_[hash % kPlaces] == hash) {
+      keys_[hash % kPlaces].clear();
+    }
+  }
+
+ private:
+  static constexpr size_t kPlaces = 256;
+  static constexpr size_t kKeyBytesMax = 256;
+
+  std::array<uint64_t, kPlaces> hashes_{};
+  std::array<std::string, kPlaces> keys_;
+};
+
+}  // namespace kindred

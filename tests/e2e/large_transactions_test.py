@@ -1,0 +1,74 @@
+"""A transaction on one partition is all or nothing, also with a thousand keys or large values."""
+
+import concurrent.futures
+import unittest
+
+import redis
+from harness.cluster import Cluster
+from harness.wait import wait_until
+
+TIMEOUT_S = 120
+
+
+def set_as_one(client, values):
+    pipeline = client.pipeline()
+    for key, value in values.items():
+        pipeline.set(key, value)
+    return pipeline.execute()
+
+
+class LargeTransactionsTest(unittest.TestCase):
+    def start(self, size, directives):
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
+        self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
+
+    def test_nobody_sees_a_part_of_a_thousand_writes(self):
+        self.start(3, {"request-timeout-ms": 10000})
+        keys = [f"{{t}}{number}" for number in range(1000)]
+        writing = self.pool.submit(
+            lambda: [set_as_one(self.clients[turn % 3], dict.fromkeys(keys, turn)) for turn in range(20)])
+        while not writing.done():
+            first, last = self.clients[0].pipeline().get(keys[0]).get(keys[-1]).execute()
+            self.assertEqual(first, last)
+        self.assertEqual(writing.result(), [[True] * 1000] * 20)
+
+    def test_100_mb_beside_small_transactions_of_the_same_partition(self):
+        self.start(4, {"large-value-rate": "64mb"})
+        values = {"{t}a": b"a" * (50 << 20), "{t}b": b"b" * (50 << 20), "{t}small": b"s"}
+        writing = self.pool.submit(set_as_one, self.clients[0], values)
+        while not concurrent.futures.wait([writing], 0.02).done:
+            for client in self.clients:
+                self.assertEqual(set_as_one(client, {"{t}x": 1, "{t}y": 2}), [True, True])
+        self.assertEqual(writing.result(), [True] * 3)
+        self.assertTrue(self.clients[1].mget(values) == list(values.values()))
+        self.assertEqual([node.name for node in self.cluster.nodes if " is down" in node.log()], [])
+        sent = sum(client.info("stats")["total_net_repl_output_bytes"] for client in self.clients)
+        self.assertLess(sent, 1000 << 20, "proposal or write were sent again and again")
+
+    def test_one_that_would_hold_others_up_runs_as_a_pipeline(self):
+        self.start(1, {})
+        client, value = self.clients[0], b"v" * (70 << 20)
+        client.rpush("{t}long", *range(1000))  # what touches it is computed on the loop
+        self.assertEqual(client.pipeline().set("{t}a", value).rpush("{t}long", "e").execute(), [True, 1001])
+        with client.pipeline() as pipeline, self.assertRaisesRegex(redis.ResponseError, "at most 64 MB"):
+            pipeline.watch("{t}long")
+            pipeline.multi()
+            pipeline.set("{t}b", value).rpush("{t}long", "e").execute()
+        self.assertEqual((client.exists("{t}b"), client.llen("{t}long")), (0, 1001))
+
+    def test_a_lone_node_dies_between_two_large_values(self):
+        self.start(1, {"large-value-rate": "32mb"})
+        client, size = self.clients[0], 20 << 20
+        self.pool.submit(set_as_one, client, {"{t}small": "s", "{t}a": b"a" * size, "{t}b": b"b" * size})
+        # These requests also hold the large values to their rate.
+        wait_until(lambda: client.get("{t}small"), TIMEOUT_S, "the first write shows")
+        client.set("{t}synced", "with it")
+        self.cluster.kill()
+        self.cluster.start()
+        wait_until(lambda: [client.strlen("{t}" + key) for key in ("small", "a", "b")] == [1, size, size], 20,
+                   "the rest is there too")
+
+
+if __name__ == "__main__":
+    unittest.main()
