@@ -272,6 +272,10 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.set_passed_on_ms(now.cluster_ms);
+    if (op.operation.has_flag(op_flag::kWantState) && !core_.skills_of(to).has_all()) {
+      op.operation.flags &=
+          ~op_flag::kWithoutValues;  // an older node would leave elements out, too
+    }
   }
   op.tried.push_back(to);
   be_patient(op, now);

@@ -39,8 +39,15 @@ ReadConflict tell_read(const ReadQuestion& question, ShardPorts& resolvers, Outc
   const ReadConflict conflict = outcome->state.siblings.size() > 1 && !is_of_elements
                                     ? resolve_versions(question, resolvers, outcome)
                                     : ReadConflict::kNone;
-  if ((is_of_elements && !wants_state) ||
-      (question.flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0) {
+  if (wants_state && (question.flags & op_flag::kWithoutValues) != 0) {
+    // WATCH needs every dot, but no string's bytes.
+    for (Sibling& sibling : outcome->state.siblings) {
+      if (sibling.type == kTypeString) {
+        sibling.value = Value{};
+      }
+    }
+  } else if ((is_of_elements && !wants_state) ||
+             (question.flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0) {
     answer_read(question.flags, question.bytes, question.now_ms, outcome);
   }
   return conflict;

@@ -88,8 +88,8 @@ class Exchanges {
     uint64_t id = 0;
     uint64_t exchange = 0;
     KeyHolder key;
-    std::string record;  // the peer's
-    Round clean = 0;     // what that is clean for
+    Value record;     // the peer's
+    Round clean = 0;  // what that is clean for
     bool is_storing = false;
     bool is_sending = false;
     bool is_repaired = false;

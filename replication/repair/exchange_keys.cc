@@ -31,7 +31,7 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
     return merge_in(*key, *exchange, held, reply.record, now);
   }
   if (status == LoadStatus::kPending) {
-    key->record.assign(reply.record);
+    key->record = Value::kept(reply.record);
     return core_.ports.load(key->key.ref(), key->id);
   }
   fail(*exchange);
@@ -48,8 +48,8 @@ void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, No
   }
   State held = state;
   core_.filter(key->key.ref(), held);
-  const std::string record = std::move(key->record);
-  merge_in(*key, *exchange, held, record, now);
+  const Value record = std::exchange(key->record, {});
+  merge_in(*key, *exchange, held, record.bytes(), now);
 }
 
 /// Both sides get the merge, where they don't hold it already.
@@ -72,7 +72,9 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
   const State merged = merge(held, incoming);
   const bool is_news_here = !includes(held, incoming);
   const bool is_news_there = !includes(incoming, held) && !KINDRED_BUG(exchange_sends_nothing);
-  const std::string_view bytes = core_.ports.encode(ref, merged);
+  // Of large values that meet, each side's store makes the record: the peer gets what is held here.
+  const bool is_slow = core_.is_slow_to_encode(ref, merged);
+  const std::string_view bytes = core_.ports.encode(ref, is_slow ? held : merged);
   if (is_news_here) {
     const LiveMark before = live_mark(held);
     LiveMark after = live_mark(merged);
@@ -80,7 +82,8 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
       after.digest = before.digest;
     }
     const StoreStatus status =
-        core_.commit(ref, before, after, bytes, core_.config.durability, key.id, now);
+        is_slow ? core_.commit_state(ref, before, merged, core_.config.durability, key.id, now)
+                : core_.commit(ref, before, after, bytes, core_.config.durability, key.id, now);
     if (status == StoreStatus::kFailed) {
       return fail(exchange);
     }

@@ -314,7 +314,7 @@ void Fill::merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry
   load.key.assign(entry.key.key);
   load.ref = entry.key;
   load.ref.key = load.key;
-  load.record.assign(entry.record);
+  load.record = Value::kept(entry.record);
   ++fill.stores_waiting;
   core_.ports.load(load.ref, id);
 }
@@ -388,7 +388,7 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   if (core_.settle_load(key, status) == LoadStatus::kLoaded) {
     State held = state;
     core_.filter(key, held);
-    merge_into(load.origin.partition, *fill, key, held, load.record, now);
+    merge_into(load.origin.partition, *fill, key, held, load.record.bytes(), now);
   } else {
     fill->failed = true;
   }

@@ -67,7 +67,7 @@ class Fill {
     Origin origin;
     std::string key;
     KeyRef ref;
-    std::string record;
+    Value record;
   };
 
   struct List {

@@ -61,7 +61,7 @@ class CheckThenRun final : public Stages {
       Operation& read = reads.emplace_back();
       read.kind = OpKind::kRead;
       read.key = call.hub().layout().client_key(key.database, key.name);
-      read.flags = op_flag::kWantState;
+      read.flags = op_flag::kWantState | op_flag::kWithoutValues;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (!ends_exec(answered, outcomes, watched_)) {

@@ -18,7 +18,7 @@ class Watch final : public Stages {
     std::vector<Operation> reads;
     for (size_t i = 1; i < args().size(); ++i) {
       reads.push_back(operation(call, OpKind::kRead, i));
-      reads.back().flags = op_flag::kWantState;
+      reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {

@@ -1,5 +1,6 @@
 #include "server/node/client_connections.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -48,6 +49,7 @@ struct ClientConnections::Client final : TcpHandler {
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
   size_t piece_bytes = 0;  // of a very large value, since the last pause
+  size_t ahead_bytes = 0;  // sent to a stranger since it last had no command waiting
   bool is_paused = false;
 };
 
@@ -187,10 +189,17 @@ void ClientConnections::update(SessionId id) {
     return;
   }
   Client& client = *clients_[id.index];
+  const bool is_stranger = session->login_needed();
+  if (is_stranger) {
+    // Nothing tells what lies unread at its own system. While it sends ahead, all is taken to.
+    client.ahead_bytes =
+        session->buffered_input_bytes() == 0 ? 0 : client.ahead_bytes + session->output().size();
+  }
   send_output(client);
   const bool is_draining = client.connection->draining();
-  session->note_undelivered(
-      is_draining || session->login_needed() ? client.connection->undelivered_bytes() : 0);
+  const size_t undelivered =
+      is_draining || is_stranger ? client.connection->undelivered_bytes() : 0;
+  session->note_undelivered(std::max(undelivered, is_stranger ? client.ahead_bytes : 0));
   hub_.count_memory(*session);
   // A killed one may never read what is on its way.
   if (session->wants_close() && (session->killed() || !is_draining)) {
@@ -241,11 +250,12 @@ void ClientConnections::close_idle(uint64_t cluster_ms) {
   }
 }
 
+// To close a socket with unread input resets it, and what has not arrived by then is lost.
 bool ClientConnections::is_quiet() {
   for (const auto& client : clients_) {
     if (client != nullptr &&
         (client->session->in_flight() > 0 || !client->session->output().empty() ||
-         client->connection->draining())) {
+         client->connection->draining() || client->connection->undelivered_bytes() > 0)) {
       return false;
     }
   }

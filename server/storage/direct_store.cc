@@ -77,6 +77,18 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
   return StoreStatus::kDone;
 }
 
+/// The engine would copy a record that shares its block with many others, as those of a transaction
+/// do. A long string gets a block of its own on another thread.
+StoreStatus DirectStore::store_owned(const KeyRef& key, Value record, Durability durability,
+                                     StoreToken token) {
+  State state;
+  if (run_aside_ && record.size() >= kAsideBytesMin && !record.fills_its_block() &&
+      large_records_.decode(key, record.bytes(), &state) && !has_elements(state)) {
+    return store_unencoded(key, state, durability, token);
+  }
+  return store(key, record.bytes(), durability, token);
+}
+
 StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
                                          Durability durability, StoreToken token) {
   if (!run_aside_) {

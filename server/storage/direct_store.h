@@ -32,6 +32,8 @@ class DirectStore final : public StateStore {
   void load(const KeyRef& key, StoreToken token) override;
   [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                                   StoreToken token) override;
+  [[nodiscard]] StoreStatus store_owned(const KeyRef& key, Value record, Durability durability,
+                                        StoreToken token) override;
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;

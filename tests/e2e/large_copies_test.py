@@ -86,12 +86,12 @@ ELEMENTS = {
 }
 
 
-class RocksDbTest(unittest.TestCase):
+class WatchedCluster(unittest.TestCase):
+    NODES = 4  # one of them holds no copy of a key
     DIRECTIVES = {}
 
     def setUp(self):
-        # One of four holds no copy of a key.
-        self.cluster = Cluster(4, {"ring-partitions": 16, "request-timeout-ms": 10000, **self.DIRECTIVES})
+        self.cluster = Cluster(self.NODES, {"ring-partitions": 16, "request-timeout-ms": 10000, **self.DIRECTIVES})
         self.addCleanup(self.cluster.destroy)
         self.assertTrue(SHIM.exists(), f"{SHIM} is not built")
         self.copies = self.cluster.nodes[0].folder / "copies"
@@ -108,6 +108,8 @@ class RocksDbTest(unittest.TestCase):
             yield
             self.assertEqual(self.copies.read_text().split(), [], "bytes copied on a loop")
 
+
+class RocksDbTest(WatchedCluster):
     def test_commands(self):
         for steps in (STRINGS, TRANSACTIONS, SIBLINGS, ELEMENTS):
             for number, (name, (ask, answer)) in enumerate(steps.items()):
@@ -139,6 +141,16 @@ class RocksDbTest(unittest.TestCase):
             wait_until(lambda: not any(client.info("replication")["hints_pending"] for client in self.clients),
                        TIMEOUT_S, "all hints are delivered")
 
+    def test_a_member_leaves(self):
+        keys = [f"key:{number}" for number in range(4)]
+        for key in keys:
+            self.clients[0].set(key, A)
+        with self.without_copies("while partitions move"):
+            self.clients[0].execute_command("RING", "LEAVE", "node-4", "NOW")
+            wait_until(lambda: self.clients[0].info("kindred")["members_up"] == 3, TIMEOUT_S, "it has left")
+            for key in keys:
+                self.assertTrue([versions(key, "LOCAL")(client) for client in self.clients[:3]] == [[A]] * 3)
+
     def test_the_copy_that_lua_makes_is_noticed(self):
         self.assertEqual(self.clients[0].eval("return #ARGV[1]", 0, A), len(A))
         self.assertIn(str(len(A)), self.copies.read_text().split())
@@ -146,6 +158,22 @@ class RocksDbTest(unittest.TestCase):
 
 class MemoryTest(RocksDbTest):
     DIRECTIVES = {"storage-engine": "memory"}
+
+
+class AntiEntropyTest(WatchedCluster):
+    NODES = 2
+    DIRECTIVES = {"hint-store-max": "1mb", "anti-entropy-interval-ms": 300, "tombstone-grace-ms": 200}
+
+    def test_two_large_versions_meet(self):
+        for writer, value in enumerate((A, B)):
+            self.cluster.stop()
+            self.cluster.nodes[writer].start()
+            self.cluster.nodes[writer].wait_ready()
+            self.clients[writer].execute_command("DPUT", "d", "", value, "W", 1)
+        with self.without_copies("while they are merged"):
+            self.cluster.start()
+            wait_until(lambda: all(versions("d", "LOCAL")(client) == [A, B] for client in self.clients), TIMEOUT_S,
+                       "both nodes hold both")
 
 
 if __name__ == "__main__":

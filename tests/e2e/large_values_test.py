@@ -223,6 +223,10 @@ class EveryWayTest(unittest.TestCase):
         before = received(client)
         self.assertEqual(client.strlen("k"), self.BYTES)
         usage = client.memory_usage("k")
+        with client.pipeline() as watching:
+            watching.watch("k")
+            watching.multi()
+            self.assertEqual(watching.strlen("k").execute(), [self.BYTES])
         self.assertLess(received(client) - before, self.BYTES // 2)
         self.assertAlmostEqual(usage, self.BYTES, delta=1000)
         self.assertEqual(client.pipeline().memory_usage("k").strlen("k").execute(), [usage, self.BYTES])

@@ -1,15 +1,18 @@
 """Limits on clients, by plain sockets: those of Redis's names do what they do there."""
 
 import contextlib
+import os
 import pathlib
+import signal
 import socket
 import threading
+import time
 import unittest
 
 import redis
 from harness.cluster import Cluster
 from harness.memory import resident_bytes
-from harness.wait import wait_until
+from harness.wait import wait_for_time, wait_until
 
 BURST = 600
 PIPELINE = 1_000_000
@@ -213,6 +216,32 @@ class LimitsTest(unittest.TestCase):
             sender.shutdown(socket.SHUT_WR)
             self.assertEqual(answer_and_end(sender), b"+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
         wait_until(lambda: self.clients() == 1, 20, "none of them is left")
+
+    def test_a_node_that_stops_delivers_the_replies_to_what_it_has_done(self):
+        with Cluster(1, {"request-timeout-ms": 10000}) as cluster, connect(cluster.ports[0]) as sender:
+            node, client = cluster.nodes[0], redis.Redis(port=cluster.ports[0])
+            client.set("long", "x" * 20_000)
+            sender.sendall(b"INCR n\r\nGET long\r\n" * 25)
+            wait_until(lambda: client.get("n") == b"25", 20, "all are done")
+            os.kill(node.pid, signal.SIGTERM)
+            wait_for_time(time.time() + 0.5)  # a client that is slow to read, and sends on
+            sender.sendall(b"PING\r\n")
+            self.assertEqual(answer_and_end(sender).count(b":"), 25)
+
+    def test_a_stranger_that_sends_ahead_gets_64_kb_and_one_that_reads_gets_all(self):
+        cluster = Cluster(1, {"storage-engine": "memory", "requirepass": "secret"})
+        self.addCleanup(cluster.destroy)
+        node = cluster.nodes[0]
+        node.start()
+        node.wait_ready()
+        with connect(node.port) as stranger:
+            stranger.sendall(b"PING\r\n" * 5000)
+            node.wait_for_log("has not logged in", 20)
+            self.assertLessEqual(len(answer_and_end(stranger)), 64 << 10)
+        with connect(node.port) as stranger, stranger.makefile("rb") as replies:
+            for _ in range(50):
+                stranger.sendall(b"PING\r\n" * 100)
+                self.assertEqual({replies.readline()[:7] for _ in range(100)}, {b"-NOAUTH"})
 
     def test_a_burst_of_connections_is_taken(self):
         with contextlib.ExitStack() as stack:

@@ -44,7 +44,9 @@ TEST(CutWrites, TakeWhatNeedsNothingThatIsThere) {
 
 TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
   using node_test::Node;
-  Node node;
+  ShardConfig config = Node::default_config();
+  config.quorum.is_sloppy = true;
+  Node node({1, 2, 3}, config);
   // These end in their order, so the next two take their places in the table the other way round.
   node.submit(Node::read());
   node.submit(Node::read());

@@ -391,11 +391,14 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
 }
 
 TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
+  std::string many_small_values;
+  for (int i = 0; i < 17; ++i) {
+    many_small_values += request({"SET", "{t}a", std::string(1'000'000, 'v')});
+  }
   const std::string one_after_another[] = {
       line("SET {t}a 1"), line("SET {t}a 1") + line("SET other 1"),
       line("SET {t}a 1") + line("SCRIPT FLUSH") + line("EVAL return 1 {t}b"),
-      line("SET {t}a 1") + line("SET {t}b 1") + line("KEYS *"),
-      request({"SET", "{t}a", std::string(17'000'000, 'v')}) + line("SET {t}b 1")};
+      line("SET {t}a 1") + line("SET {t}b 1") + line("KEYS *"), many_small_values};
   for (const std::string& queue : one_after_another) {
     Session& session = worker_.connect();
     const size_t before = asked().size();
