@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import subprocess
 import threading
 import time
 import unittest
@@ -154,7 +155,6 @@ class ProgressTest(unittest.TestCase):
                        "it is taken for down")
 
         def received():
-            self.clients[2].set("small", 1)  # so that the hint is held to its rate
             return self.clients[2].info("stats")["total_net_repl_input_bytes"]
 
         def hints():
@@ -163,6 +163,11 @@ class ProgressTest(unittest.TestCase):
         halt_target()
         self.assertTrue(holder.set("k", value))
         wait_until(hints, TIMEOUT_S, "the hint is kept")
+        # These hold the hint to its rate, also while a disk stalls. Else all of it may arrive before the halt.
+        pings = self.enterContext(subprocess.Popen(
+            ["redis-cli", "-p", str(self.cluster.ports[0]), "-r", "30000", "-i", "0.005", "PING"],
+            stdout=subprocess.DEVNULL))
+        self.addCleanup(pings.kill)
         target.resume()
         self.cluster.settle()
         while received() < self.BYTES // 2:
