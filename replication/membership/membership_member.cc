@@ -107,7 +107,10 @@ void Membership::offered_as_member(const Address& from, const DocumentOffer& off
     // From members alone; one that came later proves it by a key that only members have.
     const bool lists_this = offered.find_member(record_.node_id) != nullptr;
     const bool has_key = lists_this && share_tag_key(offered, *document_);
-    if (lists_this ? !has_key : liveness_.find(offer.sender.node) == nullptr) {
+    // Who has no vote yet may have taken a place in a document whose members are all gone by now.
+    const bool knows_sender = liveness_.find(offer.sender.node) != nullptr ||
+                              (!is_voter() && document_->find_peer_address(from) != nullptr);
+    if (lists_this ? !has_key : !knows_sender) {
       ++metrics_.rejected_messages;
     } else {
       take_document(offer.document);

@@ -194,5 +194,33 @@ TEST_F(FoundingScenarios, NothingOfAnotherClusterIsTaken) {
   EXPECT_EQ(link.error(), FrameError::kForeignCluster);
 }
 
+// Found by the simulator: two such nodes took each other for the cluster, for good.
+TEST(WhoTookAPlaceOfThePast, BelievesTheNewNodesAtItsMembersAddresses) {
+  World world(7);
+  for (std::size_t node = 0; node < 2; ++node) {
+    world.start(world.add({0, 1}));
+  }
+  ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other({0, 1}); }, 5'000));
+  world.wipe(1);
+  world.start(1);
+  ASSERT_TRUE(world.run_until([&] { return world.has_logged(1, "taking its place"); }, 5'000));
+  world.run_ms(200);
+  world.hang(0, true);
+
+  World others(8);
+  others.start(others.add({}));
+  others.run_ms(1'000);
+  auto later = std::make_shared<ClusterDocument>(*others.driver(0).installed);
+  Sender sender = others.sender(0);
+  later->cluster_id = sender.cluster = world.sender(1).cluster;
+  later->epoch = 100;
+  world.inject(1, World::address(5), DocumentOffer{sender, later});
+  world.run_ms(500);
+  EXPECT_FALSE(world.driver(1).left.has_value()) << "a stranger's word";
+  world.inject(1, World::address(0), DocumentOffer{sender, later});
+  world.run_ms(500);
+  EXPECT_TRUE(world.driver(1).left.has_value());
+}
+
 }  // namespace
 }  // namespace kindred::membership_test
