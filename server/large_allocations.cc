@@ -4,10 +4,15 @@
 // Linked into the server alone, with --wrap=free for what its own code frees without delete.
 
 #include <malloc.h>
+#include <sys/mman.h>
 
+#include <atomic>
+#include <chrono>
 #include <cstdlib>
 #include <exception>
+#include <memory>
 #include <new>
+#include <thread>
 
 #include "server/node/background_thread.h"
 
@@ -18,11 +23,33 @@ namespace {
 
 constexpr size_t kLargeBytes = size_t{16} << 20;
 
+/// The kernel keeps the core while it takes pages back. So it gets a few at a time, unless more
+/// blocks are waiting.
+void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
+  constexpr size_t kPieceBytes = size_t{2} << 20;
+  constexpr size_t kBlocksMax = 4;
+  void* piece = memory;
+  for (size_t left = malloc_usable_size(memory);
+       blocks <= kBlocksMax && std::align(kPieceBytes, kPieceBytes, piece, left) != nullptr &&
+       ::madvise(piece, kPieceBytes, MADV_DONTNEED) == 0;
+       left -= kPieceBytes) {
+    piece = static_cast<char*>(piece) + kPieceBytes;
+    std::this_thread::sleep_for(std::chrono::microseconds(300));
+  }
+  __real_free(memory);
+}
+
 [[gnu::noinline]] void free_aside(void* memory) noexcept {
+  static std::atomic<size_t> blocks = 0;
+  ++blocks;
   try {
     static auto* const kThread = new kindred::BackgroundThread();  // others may free up to the end
-    kThread->post([memory] { __real_free(memory); });
+    kThread->post([memory] {
+      free_in_pieces(memory, blocks);
+      --blocks;
+    });
   } catch (const std::exception&) {
+    --blocks;
     __real_free(memory);  // no thread or no memory to be had
   }
 }

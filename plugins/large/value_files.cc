@@ -28,6 +28,8 @@ constexpr std::string_view kSuffix = ".value";
 constexpr char kUnfinished[] = "/unfinished";
 // What is written at once, and so what a sync of another file may wait for.
 constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
+// What is copied at once: the kernel may keep the core meanwhile.
+constexpr std::size_t kCopiedBytes = std::size_t{32} << 10;
 // What takes less is over before anybody wonders.
 constexpr std::size_t kUntoldBytes = std::size_t{4} << 20;
 
@@ -79,7 +81,7 @@ class File {
 
 int write_all(const File& file, std::string_view bytes) {
   while (!bytes.empty()) {
-    const ssize_t wrote = ::write(file.get(), bytes.data(), bytes.size());
+    const ssize_t wrote = ::write(file.get(), bytes.data(), std::min(bytes.size(), kCopiedBytes));
     if (wrote < 0 && errno != EINTR) {
       return errno;
     }

@@ -141,8 +141,10 @@ char* store_body(char* to, const FetchReply& message) {
   return message.has_record ? store_load(to, message.record) : to;
 }
 
-constexpr MessageKind kind_of(const Look&) {
-  return MessageKind::kLook;
+constexpr MessageKind kind_of(const Look& message) {
+  return message.loan == LoanPart::kNone  ? MessageKind::kLook
+         : message.loan == LoanPart::kAsk ? MessageKind::kLoanAsk
+                                          : MessageKind::kLoanEnd;
 }
 size_t variable_bytes(const Look& message) {
   size_t size = kLengthBytesMax + kVarintBytesMax;

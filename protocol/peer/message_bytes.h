@@ -32,6 +32,8 @@ enum class MessageKind : uint8_t {
   kProposal = 27,
   kVotes = 28,
   kAgreedWrite = 29,  // a LookedWrite
+  kLoanAsk = 30,      // Looks, by their LoanPart
+  kLoanEnd = 31,
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;

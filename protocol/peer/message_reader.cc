@@ -148,7 +148,11 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
     case MessageKind::kRoundReply:
       return read_round_reply(body);
     case MessageKind::kLook:
-      return read_look(body);
+      return read_look(body, LoanPart::kNone);
+    case MessageKind::kLoanAsk:
+      return read_look(body, LoanPart::kAsk);
+    case MessageKind::kLoanEnd:
+      return read_look(body, LoanPart::kEnd);
     case MessageKind::kLookReply:
       return read_look_reply(body);
     case MessageKind::kLookedWrite:
@@ -469,13 +473,15 @@ bool MessageReader::read_round_reply(ByteReader& body) {
   return body.complete() && message.agreed.size() <= kReapItemsMax;
 }
 
-bool MessageReader::read_look(ByteReader& body) {
+bool MessageReader::read_look(ByteReader& body, LoanPart loan) {
   auto& message = message_.emplace<Look>();
+  message.loan = loan;
   message.id = body.u64();
   message.epoch = body.varint();
   message.dot = load_dot(body);
   looked_.clear();
-  const size_t key_count = body.count(/*element_bytes_min=*/9, kLookedKeysMax);
+  const size_t key_count =
+      body.count(/*element_bytes_min=*/9, loan == LoanPart::kNone ? kLookedKeysMax : 1);
   for (size_t i = 0; i < key_count && body.ok(); ++i) {
     const std::string_view key = body.sized();
     looked_.push_back({key_of(key), body.u64()});

@@ -53,7 +53,7 @@ class MessageReader {
   bool read_key_digests_reply(ByteReader& body);
   bool read_round_call(ByteReader& body);
   bool read_round_reply(ByteReader& body);
-  bool read_look(ByteReader& body);
+  bool read_look(ByteReader& body, LoanPart loan);
   bool read_look_reply(ByteReader& body);
   bool read_looked_write(ByteReader& body, LookedWrite& message);
   bool read_proposal(ByteReader& body);

@@ -4,21 +4,22 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "protocol/record/hash_stream.h"
 #include "protocol/record/state_bytes.h"
 
 namespace kindred {
 
 namespace {
 
-uint32_t checksum(uint64_t key_hash, std::string_view state_bytes) {
-  const uint64_t sum = hash64(state_bytes) ^ key_hash;
+uint32_t checksum(uint64_t key_hash, uint64_t state_hash) {
+  const uint64_t sum = state_hash ^ key_hash;
   return static_cast<uint32_t>(sum ^ (sum >> 32));
 }
 
 /// `to`: the record, whose state stands; it ends at `end`.
 std::string_view seal_record(const KeyRef& key, char* to, const char* end) {
   const std::string_view record(to, static_cast<size_t>(end - to));
-  store_le(to, checksum(key.hash, {to + kRecordChecksumBytes, end}));
+  store_le(to, checksum(key.hash, hash64({to + kRecordChecksumBytes, end})));
   return record;
 }
 
@@ -29,6 +30,19 @@ char* store_giving_way(char* to, std::string_view bytes) {
     std::this_thread::yield();
   }
   return store_bytes(to, bytes);
+}
+
+/// The same for the checksum that a record should have.
+uint32_t checksum_giving_way(const KeyRef& key, std::string_view record) {
+  constexpr size_t kPieceBytes = size_t{1} << 20;
+  HashStream hash;
+  for (record.remove_prefix(kRecordChecksumBytes); record.size() > kPieceBytes;
+       record.remove_prefix(kPieceBytes)) {
+    hash.add(record.substr(0, kPieceBytes));
+    std::this_thread::yield();
+  }
+  hash.add(record);
+  return checksum(key.hash, hash.value());
 }
 
 std::string_view write_record(const KeyRef& key, const State& state, char* to) {
@@ -89,7 +103,12 @@ Value encode_large_record(const KeyRef& key, const State& state) {
 bool has_right_checksum(const KeyRef& key, std::string_view record) {
   return record.size() >= kRecordChecksumBytes &&
          load_le<uint32_t>(record.data()) ==
-             checksum(key.hash, record.substr(kRecordChecksumBytes));
+             checksum(key.hash, hash64(record.substr(kRecordChecksumBytes)));
+}
+
+bool is_sound_large_record(const KeyRef& key, std::string_view record) {
+  return record.size() >= kRecordChecksumBytes &&
+         load_le<uint32_t>(record.data()) == checksum_giving_way(key, record);
 }
 
 Value copy_of_record(std::string_view record) {
@@ -107,8 +126,9 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   }
   const auto block = ByteBlock::make(static_cast<uint32_t>(kRecordChecksumBytes + rest.size()));
   char* const to = block->data();
-  return Value::shared(block,
-                       seal_record(key, to, store_giving_way(to + kRecordChecksumBytes, rest)));
+  const std::string_view made(to, store_giving_way(to + kRecordChecksumBytes, rest));
+  store_le(to, checksum_giving_way(key, made));
+  return Value::shared(block, made);
 }
 
 [[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {

@@ -31,6 +31,8 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 
 /// Whether the record has the checksum that it should have as the key's.
 [[nodiscard]] bool has_right_checksum(const KeyRef& key, std::string_view record);
+/// The same for storage threads: it gives way to others between the pieces.
+[[nodiscard]] bool is_sound_large_record(const KeyRef& key, std::string_view record);
 
 /// A hint's record as the key's owners would hold it. Empty where it is that already.
 [[nodiscard]] Value record_without_round(const KeyRef& key, std::string_view record);

@@ -45,6 +45,13 @@
   X(told_without_ceiling, "a dot far ahead of the clock is told, and a start would forget it")    \
   X(ceilings_not_taken_over, "a new copy knows nothing of dots far ahead that its sources heard") \
   X(start_trusts_its_clock, "a start reckons with told dots by a clock that was set back")        \
+  X(busy_key_lent, "the first owner lends a key that it serves itself")                           \
+  X(key_lent_twice, "the first owner lends a key to two nodes at once")                           \
+  X(borrower_told_early, "a borrower's copy is told its dot before the key is lent")              \
+  X(borrower_never_told, "a borrower's copy counts for the look, and is told nothing")            \
+  X(late_borrower_passed_over, "a first owner that waits no longer asks the third copy")          \
+  X(loan_never_ended, "a borrower that writes nothing does not say so")                           \
+  X(loan_refused_to_some, "what waits behind a refused loan stays, and overtakes it")             \
   X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")   \
   X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")     \
   X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")        \

@@ -199,6 +199,12 @@ struct CoordinatedOp {
     kReading,
     kWriting,
   };
+  /// Of a read-modify-write at an owner that is not the first.
+  enum class Loan : uint8_t {
+    kNone,
+    kWanted,  // it runs here if the first owner lends the key
+    kFailed,  // it is not asked for again
+  };
   using Hook = boost::intrusive::list_member_hook<
       boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
   /// Memory that an entry not in use holds on to for values.
@@ -226,6 +232,7 @@ struct CoordinatedOp {
   uint64_t passed_on_us = 0;                        // when it was last, or patience began anew
   uint64_t held_us = 0;                             // since when it is kHeld
   LinePlace line;
+  Loan loan = Loan::kNone;
 
   // ModifyBatches
   bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in
@@ -251,6 +258,7 @@ struct CoordinatedOp {
     written = false;
     tried.clear();
     was_refused_by_epoch = false;
+    loan = Loan::kNone;
     modified.clear();
     batch = nullptr;
     forget_answers();

@@ -49,6 +49,8 @@ struct ModifyBatch {
   std::vector<Outcome> outcomes;                         // theirs, once computed
   bool is_transaction = false;
   bool is_agreed = false;  // by the owners' vote
+  NodeId lender = 0;       // the first owner, where it runs on a loan of its key
+  NodeId borrower = 0;     // at the first owner: one whose write has not come in time
   Epoch epoch = 0;
   ResolvedQuorum quorum;
   Dot dot;             // told, and written with
@@ -84,6 +86,8 @@ struct ModifyBatch {
     outcomes.clear();
     is_transaction = false;
     is_agreed = false;
+    lender = borrower = 0;
+    dot = Dot{};
     gap = 0;
     looks = 0;
     is_storing = false;

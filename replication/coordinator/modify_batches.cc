@@ -24,6 +24,10 @@ bool may_share(const CoordinatedOp& request) {
 /// Not for so long that those who wait take this node for silent.
 constexpr uint64_t kReservedUs = SilentPeers::kPatienceUs / 2;
 
+bool wants_loan(const CoordinatedOp& request) {
+  return request.loan == CoordinatedOp::Loan::kWanted;
+}
+
 bool wants_reservation(const CoordinatedOp& request) {
   return request.operation.will_try_again();
 }
@@ -33,7 +37,11 @@ bool wants_reservation(const CoordinatedOp& request) {
 ModifyBatches::ModifyBatches(ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
-      table_(core.config.shard_index, IdKind::kBatch, core.config.id_seed) {}
+      table_(core.config.shard_index, IdKind::kBatch, core.config.id_seed) {
+  parts_.turns.set_own_use([this](uint64_t key_hash) {
+    return queues_.contains(key_hash) || reserved_until_us_.contains(key_hash);
+  });
+}
 
 /// False where the request is no program on keys of one partition.
 bool ModifyBatches::find_keys(CoordinatedOp& request) const {
@@ -213,6 +221,7 @@ void ModifyBatches::start(CoordinatedOp& first, Now now) {
   batch.is_transaction = first.operation.modification == Modification::kTransaction;
   batch.quorum = first.quorum;
   batch.epoch = first.epoch;
+  batch.lender = wants_loan(first) ? core_.owners(first.key.partition()).front() : 0;
   batch.started_us = now.mono_us;
   batch.deadline_us = 0;
   if (batch.is_transaction) {
@@ -230,7 +239,8 @@ void ModifyBatches::start(CoordinatedOp& first, Now now) {
     const auto& waiting = queues_.at(first.modified.front()).waiting;
     while (!waiting.empty() && batch.requests.size() < kRequestsMax) {
       CoordinatedOp* next = parts_.requests.find(waiting.front());
-      if (next == nullptr || !may_share(*next) || next->key.ref().key != first.key.ref().key) {
+      if (next == nullptr || !may_share(*next) || wants_loan(*next) != wants_loan(first) ||
+          next->key.ref().key != first.key.ref().key) {
         break;
       }
       take(batch, *next);
@@ -256,6 +266,11 @@ void ModifyBatches::give_back(Batch& batch, size_t from) {
 /// The next batches of its keys may begin.
 void ModifyBatches::release(Batch& batch, Now now) {
   batch.is_released = true;
+  if (batch.lender != 0 && batch.phase == Batch::Phase::kLooking && !batch.dot.is_zero() &&
+      !KINDRED_BUG(loan_never_ended)) {
+    batch.gap = 0;
+    ask(batch, batch.lender, LoanPart::kEnd);
+  }
   for (const Batch::Key& one : batch.keys) {
     const auto place = queues_.find(one.key.hash());
     if (place == queues_.end() || !place->second.is_taken) {

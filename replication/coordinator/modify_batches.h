@@ -99,15 +99,22 @@ class ModifyBatches {
   void wait_for_turn(const Batch& batch, Stamp above, Now now);
   void look_at_own(Batch& batch, Stamp above, Now now);
   void own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now);
+  void tell_own(Batch& batch, Now now);
+  void await_answers(Batch& batch, Now now);
   void ask_enough(Batch& batch, Now now);
   void ask_nearest(Batch& batch, std::span<const NodeId> owners);
   bool ask_next(Batch& batch, std::span<const NodeId> owners);
-  void ask(Batch& batch, NodeId node);
+  void ask(Batch& batch, NodeId node, LoanPart loan = LoanPart::kNone);
   bool take_in(Batch& batch, const LookReply& reply);
   Verdict judge_look(const Batch& batch) const;
   void go_on_looking(Batch& batch, Now now);
   void compute(Batch& batch, std::span<HeldKey> held, Now now);
   void leave(Batch& batch, Now now);
+
+  // modify_loan.cc
+  void ask_lender(Batch& batch, const HeldKey& held, Now now);
+  void on_lender_reply(Batch& batch, const LookReply& reply, Now now);
+  void give_up_loan(Batch& batch, Now now);
 
   // modify_write.cc
   /// What this copy held of a key before the batch.

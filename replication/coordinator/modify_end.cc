@@ -214,6 +214,9 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
       core_.silent.add(one.node, now);
     }
   }
+  if (batch->lender != 0) {
+    return batch->seen.size() == 0 ? give_up_loan(*batch, now) : void();
+  }
   // One more is asked in place of each that is silent.
   const uint16_t partition = batch->partition();
   bool has_asked = ask_next(*batch, core_.owners(partition));

@@ -46,6 +46,12 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
   if (!core_.serves(batch.partition())) {
     return leave(batch, now);
   }
+  if (batch.lender != 0 &&
+      (batch.lender == core_.self || batch.epoch != core_.epoch(batch.partition()) ||
+       core_.is_moving(batch.partition()) || !core_.is_up(batch.lender) ||
+       batch.looks == kLooksAtOnce)) [[unlikely]] {
+    return give_up_loan(batch, now);
+  }
   if (batch.looks > 0) {
     ++core_.metrics.recomputed_modifications;
     table_.renew(batch);
@@ -65,7 +71,8 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
     batch.gap = std::max(batch.gap, stamps_for_elements({living.data(), living.size()}));
   }
   const KeyRefs keys = keys_of(batch);
-  if (parts_.turns.is_free(keys, core_.self, now) && batch.looks % kLooksAtOnce != 0) [[likely]] {
+  if (batch.lender != 0 ||  // that one knows whose turn it is
+      (parts_.turns.is_free(keys, core_.self, now) && batch.looks % kLooksAtOnce != 0)) [[likely]] {
     return look_at_own(batch, above, now);
   }
   wait_for_turn(batch, above, now);
@@ -114,17 +121,11 @@ void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> hel
   if (!core_.may_be_told(keys_of(batch), batch.dot.stamp, now)) [[unlikely]] {
     return wait_for_turn(batch, above, now);
   }
-  const Ack own = core_.ack_of(core_.self, partition, core_.config.durability);
-  batch.seen.add(own);
-  batch.told.add(own);
   batch.clean = core_.rounds(partition).clean;
-  for (Batch::Key& one : batch.keys) {
-    const ToldStamps::Told* before = core_.told_stamps.find(one.key.hash());
-    if (before != nullptr && before->by != core_.self && before->by != 0) [[unlikely]] {
-      met_until_us_ = std::max(met_until_us_, before->at_us + kMetUs);
-    }
-    core_.tell(one.key.ref(), batch.dot, core_.self, now);
+  if (batch.lender != 0) {
+    return ask_lender(batch, held.front(), now);
   }
+  tell_own(batch, now);
   if (judge_look(batch) == Verdict::kMet) {
     return compute(batch, held, now);
   }
@@ -133,6 +134,27 @@ void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> hel
   }
   ask_enough(batch, now);
   go_on_looking(batch, now);
+}
+
+/// From here on this copy counts for the look.
+void ModifyBatches::tell_own(Batch& batch, Now now) {
+  const Ack own = core_.ack_of(core_.self, batch.partition(), core_.config.durability);
+  batch.seen.add(own);
+  batch.told.add(own);
+  for (Batch::Key& one : batch.keys) {
+    const ToldStamps::Told* before =
+        batch.lender == 0 ? core_.told_stamps.find(one.key.hash()) : nullptr;
+    if (before != nullptr && before->is_loan) {
+      if (before->is_awaited && !KINDRED_BUG(late_borrower_passed_over)) {
+        batch.borrower = before->by;
+      }
+    } else if (before != nullptr && before->by != core_.self && before->by != 0) [[unlikely]] {
+      met_until_us_ = std::max(met_until_us_, before->at_us + kMetUs);
+    }
+    if (batch.lender == 0 || !KINDRED_BUG(borrower_never_told)) {
+      core_.tell(one.key.ref(), batch.dot, core_.self, now);
+    }
+  }
 }
 
 /// Whole copies of the owners that are read have to be seen; while a partition moves and the old
@@ -165,7 +187,7 @@ Verdict ModifyBatches::judge_look(const Batch& batch) const {
                                                               : Verdict::kImpossible;
 }
 
-void ModifyBatches::ask(Batch& batch, NodeId node) {
+void ModifyBatches::ask(Batch& batch, NodeId node, LoanPart loan) {
   boost::container::small_vector<LookedKey, 1> keys;
   for (const Batch::Key& one : batch.keys) {
     keys.push_back({one.key.ref(), one.digest});
@@ -175,6 +197,7 @@ void ModifyBatches::ask(Batch& batch, NodeId node) {
   message.epoch = batch.epoch;
   message.dot = batch.dot;
   message.gap = batch.gap;
+  message.loan = loan;
   message.keys = {keys.data(), keys.size()};
   core_.ports.send(node, message);
 }
@@ -184,11 +207,12 @@ void ModifyBatches::ask(Batch& batch, NodeId node) {
 ///
 /// Two nodes that serve one key do better to ask each other, as they do by the list: then the third
 /// copy is told nothing, and refuses neither's write. So only the first owner chooses, and only
-/// while no other has looked at its keys.
+/// while no other has looked at its keys. A borrower that is late is asked for the same reason.
 void ModifyBatches::ask_nearest(Batch& batch, std::span<const NodeId> owners) {
   const CoordinatedOp* first = parts_.requests.find(batch.requests.front());
-  const NodeId node =
-      first != nullptr && first->origin.passed_on() ? first->origin.passer : last_asked_;
+  const NodeId node = batch.borrower != 0                             ? batch.borrower
+                      : first != nullptr && first->origin.passed_on() ? first->origin.passer
+                                                                      : last_asked_;
   if (owners.front() == core_.self && contains(owners, node) && core_.is_up(node) &&
       !core_.silent.contains(node)) {
     batch.asked.push_back({node, Batch::Asked::Status::kWaiting});
@@ -234,8 +258,9 @@ void ModifyBatches::ask_enough(Batch& batch, Now now) {
   };
   const auto owners = core_.owners(partition);
   const size_t needed = std::max(batch.quorum.modify_read, batch.quorum.read.primary);
-  if (core_.config.looks_go_nearest && now.mono_us >= met_until_us_ && batch.asked.empty() &&
-      batch.seen.size() < needed) {
+  const bool chooses =
+      batch.borrower != 0 || (core_.config.looks_go_nearest && now.mono_us >= met_until_us_);
+  if (chooses && batch.asked.empty() && batch.seen.size() < needed) {
     ask_nearest(batch, owners);
   }
   while (may_count(batch.seen, [&](NodeId node) { return contains(owners, node); }) < needed &&
@@ -248,6 +273,10 @@ void ModifyBatches::ask_enough(Batch& batch, Now now) {
            ask_next(batch, new_owners)) {
     }
   }
+  await_answers(batch, now);
+}
+
+void ModifyBatches::await_answers(Batch& batch, Now now) {
   batch.asked_us = now.mono_us;
   if (now.mono_us + SilentPeers::kPatienceUs < batch.deadline_us) {
     deadlines_.add(batch.id, now.mono_us + SilentPeers::kPatienceUs);
@@ -269,6 +298,10 @@ void ModifyBatches::on_look_reply(NodeId from, const LookReply& reply, Now now) 
   }
   if (!reply.higher.is_zero()) {
     return look(*batch, reply.higher.stamp, now);
+  }
+  if (batch->lender != 0) {
+    asked->status = Batch::Asked::Status::kDone;
+    return on_lender_reply(*batch, reply, now);
   }
   if (reply.status == FetchStatus::kStale || reply.status == FetchStatus::kBehind) {
     // It goes by another epoch; one of the two hears of the later one soon.
@@ -327,6 +360,9 @@ bool ModifyBatches::take_in(Batch& batch, const LookReply& reply) {
 /// Computes as soon as enough is seen, on what this node's copy holds by then.
 void ModifyBatches::go_on_looking(Batch& batch, Now now) {
   Verdict verdict = judge_look(batch);
+  if (batch.lender != 0 && verdict != Verdict::kMet) {
+    return give_up_loan(batch, now);
+  }
   if (verdict == Verdict::kImpossible) {
     ask_enough(batch, now);
     verdict = judge_look(batch);

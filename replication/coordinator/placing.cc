@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/types/transaction.h"
 
 namespace kindred {
 
@@ -15,6 +16,17 @@ constexpr uint64_t kBusyUs = 500'000;
 constexpr uint64_t kCatchUpUs = 250'000;
 /// Work on a large record is told of several times within this.
 constexpr uint64_t kLargeSilenceUs = 250'000;
+/// For so long after a loan has failed the key's requests go straight to its first owner.
+constexpr uint64_t kContestedUs = 1'000'000;
+
+/// Whether a read-modify-write is of one key, small, and needs no place in the first owner's queue.
+bool suits_a_loan(const Operation& operation) {
+  return operation.value.size() < kLargeValueBytes && operation.quorum.as_configured() &&
+         operation.turn() == 0 && !operation.will_try_again() &&
+         !operation.has_flag(op_flag::kBehindOthers) &&
+         (operation.modification != Modification::kTransaction ||
+          program_key_count(operation.value.bytes()) == 1);
+}
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
@@ -54,6 +66,33 @@ bool Placing::runs_here(const CoordinatedOp& op) const {
     return !is_of_large(op) || op.origin.passed_on() || is_first_choice(op);
   }
   return core_.shared_skills(partition).looks && (op.origin.passed_on() || is_first_choice(op));
+}
+
+/// Whether it runs here though another owner is the first, as long as that one lends the key. Only
+/// where all is well, and the two of them are a quorum.
+bool Placing::may_borrow(const CoordinatedOp& op, const Operation& operation, Now now) const {
+  if (op.kind != OpKind::kModify || op.loan != CoordinatedOp::Loan::kNone || !op.tried.empty() ||
+      !core_.config.borrows_keys || !suits_a_loan(operation)) {
+    return false;
+  }
+  const uint16_t partition = op.key.partition();
+  const bool is_well = core_.serves(partition) && core_.takes_writes() && !core_.yields &&
+                       !core_.is_moving(partition) && core_.silent.empty() &&
+                       core_.owners_up(partition) == core_.copies_of(partition) &&
+                       core_.shared_skills(partition).has_all();
+  const Contested& contested = contested_[op.key.hash() % contested_.size()];
+  const CoordinatedOp* before = op.line.before;
+  return is_well && op.quorum.modify_read == 2 && op.quorum.write.needed <= 2 &&
+         (contested.key_hash != op.key.hash() || contested.until_us <= now.mono_us) &&
+         (before == nullptr || before->stage != CoordinatedOp::Stage::kElsewhere) &&
+         core_.large_keys.find(op.key.ref()) == nullptr;
+}
+
+void Placing::place_without_loan(CoordinatedOp& op, Now now) {
+  contested_[op.key.hash() % contested_.size()] = {op.key.hash(), now.mono_us + kContestedUs};
+  op.loan = CoordinatedOp::Loan::kFailed;
+  --core_.metrics.coordinated_writes;  // whoever runs it now counts it
+  place_again(op, now);
 }
 
 /// Requests on a large collection all go where its changes are made. Only there copies agree as
@@ -202,6 +241,13 @@ void Placing::place_woken(Now now) {
     requests_.free(op);
     return requests_.refuse(origin);
   }
+  if (may_borrow(op, operation, now)) {
+    if (take_turn(op, operation, core_.self, now)) {
+      op.loan = CoordinatedOp::Loan::kWanted;
+      runner_.run(op, operation, now);
+    }
+    return;
+  }
   requests_.lines().take_back(op);
   NodeId to = next_candidate(op);
   if (to == 0 && op.was_refused_by_epoch) {
@@ -272,7 +318,7 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.set_passed_on_ms(now.cluster_ms);
-    if (op.operation.has_flag(op_flag::kWantState) && !core_.skills_of(to).has_all()) {
+    if (op.operation.has_flag(op_flag::kWantState) && !core_.skills_of(to).many_keys) {
       op.operation.flags &=
           ~op_flag::kWithoutValues;  // an older node would leave elements out, too
     }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <unordered_map>
 
@@ -31,6 +32,8 @@ class Placing {
   void place_again(CoordinatedOp& op, Now now);
   /// The same where what this node holds can't be read.
   void leave(CoordinatedOp& op, Now now);
+  /// The same where the key was not lent. Its next requests ask for no loan either, for a while.
+  void place_without_loan(CoordinatedOp& op, Now now);
   /// Places a request that is kept again a little later.
   void delay(CoordinatedOp& op, Now now);
   /// Places the requests that were held, and whose turn has come (KeyLines).
@@ -52,6 +55,13 @@ class Placing {
     uint64_t since_us = 0;  // or since it last answered one
   };
 
+  /// A key that other nodes want, too.
+  struct Contested {
+    uint64_t key_hash = 0;
+    uint64_t until_us = 0;
+  };
+
+  [[nodiscard]] bool may_borrow(const CoordinatedOp& op, const Operation& operation, Now now) const;
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
   [[nodiscard]] bool take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void be_patient(CoordinatedOp& op, Now now);
@@ -72,6 +82,7 @@ class Placing {
   RequestRunner& runner_;
   std::unordered_map<uint64_t, Busy> busy_;         // by key hash
   std::unordered_map<NodeId, uint64_t> queued_us_;  // when each last said PassOnStatus::kQueued
+  std::array<Contested, 1024> contested_{};  // by key hash; one that is driven out costs a trip
 };
 
 }  // namespace kindred

@@ -122,7 +122,8 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
 void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) {
   WriteState& write = op.write;
   op.stage = Op::Stage::kWriting;
-  if (op.home == 0 && core_.is_slow_to_encode(op.key.ref(), state)) [[unlikely]] {
+  if (core_.is_slow_to_encode(op.key.ref(), state) && (op.home == 0 || core_.large.runs_aside()))
+      [[unlikely]] {
     return store_first(op, before, state, now);
   }
   write.phase = Phase::kSent;
@@ -203,6 +204,9 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
     if (!ok) {
       ++core_.metrics.storage_failures;
       core_.hints.end_actor(hint.mapped().ref());
+    }
+    if (!ok && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
+      return fail_unknown(*op, now);  // its record is still being made
     }
     return waits ? note_stored(*op, ok, now) : void();
   }

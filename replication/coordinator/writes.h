@@ -75,6 +75,8 @@ class Writes {
   void carry(Op& op, const Operation& operation, const State& state, Now now);
   void spread(Op& op, const Operation& operation, const State& state, Now now);
   void store_first(Op& op, const LiveMark& before, const State& state, Now now);
+  void encode_to_send(Op& op, State&& state);
+  void send_hinted(Op& op, Now now);
   void load_to_send(Op& op, bool is_committed, Now now);
   void send_stored(Op& op, const State& state, bool is_committed, Now now);
   void send_to_refused(Op& op, std::string_view record);

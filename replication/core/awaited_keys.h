@@ -24,6 +24,7 @@ class AwaitedKeys {
       keys_.erase(place);
     }
   }
+  bool contains(uint64_t key_hash) const { return keys_.contains(key_hash); }
   /// Whether somebody waits to take something of the key.
   bool has_takers(uint64_t key_hash) const {
     const auto place = keys_.find(key_hash);

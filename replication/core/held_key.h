@@ -14,6 +14,8 @@ struct HeldKey {
   Digest digest() const { return large != nullptr ? large->digest() : kindred::digest(state); }
   Dot highest_dot() const { return large != nullptr ? large->highest_dot() : state.highest_dot(); }
   LiveMark mark() const;
+  /// By the number of its elements, or by its bytes.
+  bool is_large() const { return large != nullptr || value_bytes(state) >= kLargeValueBytes; }
   /// Makes all of it a state.
   void take_full_state() {
     if (large != nullptr) {

@@ -16,10 +16,11 @@ struct PeerSkills {
   bool proposals = true;
   bool ceilings = true;   // takes FetchRangeReply::ceilings
   bool many_keys = true;  // runs transactions of more than TransactionProgram::kFewKeysMax keys
+  bool loans = true;      // takes Look::loan
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals && ceilings && many_keys;
+           proposals && ceilings && many_keys && loans;
   }
 };
 

@@ -212,6 +212,7 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
       shared.changes = shared.changes && skills.changes;
       shared.proposals = shared.proposals && skills.proposals;
       shared.many_keys = shared.many_keys && skills.many_keys;
+      shared.loans = shared.loans && skills.loans;
     }
   }
   return shared;

@@ -68,6 +68,8 @@ struct ShardConfig {
   bool has_run_before = false;
   /// False: looks go by the order of the preference list. Either is right; the simulator has both.
   bool looks_go_nearest = true;
+  /// False: all read-modify-writes are passed on to the first owner. The simulator has both, too.
+  bool borrows_keys = true;
   uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
   /// From so many elements on a collection is held in memory, and changes of it are sent and
   /// stored.
@@ -81,6 +83,8 @@ struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
   uint64_t passed_on_requests = 0;
+  uint64_t key_loans = 0;         // that first owners granted to this node
+  uint64_t key_loans_failed = 0;  // batches that went to the first owner after all
   uint64_t read_repairs = 0;
   uint64_t read_repairs_left = 0;  // not sent: just done, or beyond the budget
   uint64_t quorum_failures = 0;
@@ -412,7 +416,7 @@ class ShardCore {
     return may_be_told_ahead(keys, stamp, now);
   }
   /// Only where may_be_told().
-  void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now);
+  void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now, bool is_loan = false);
   /// A reader is about to say that the key expired at `ended_ms`: later looks have to be above
   /// that. Returns 0; or, and then nothing is told, the node whose write from before is on its way.
   [[nodiscard]] NodeId tell_end(const KeyRef& key, uint64_t ended_ms, Now now);

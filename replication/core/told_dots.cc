@@ -25,8 +25,8 @@ void ShardCore::tell_all_keys(uint16_t partition, Stamp stamp) {
   }
 }
 
-void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now) {
-  told_stamps.tell(key.hash, {dot, by, now.mono_us, key.partition, true},
+void ShardCore::tell(const KeyRef& key, const Dot& dot, NodeId by, Now now, bool is_loan) {
+  told_stamps.tell(key.hash, {dot, by, now.mono_us, key.partition, true, is_loan},
                    [this](uint16_t partition, Stamp stamp) {
                      if (!KINDRED_BUG(dropped_dot_forgotten)) {
                        tell_all_keys(partition, stamp);

@@ -22,6 +22,7 @@ class ToldStamps {
     uint64_t at_us = 0;  // when it was told
     uint16_t partition = 0;
     bool is_awaited = true;
+    bool is_loan = false;  // this node has lent the key to `by`
   };
   /// How long others' looks wait for the write that was told. It comes within a round trip; more
   /// would only delay them where the coordinator is gone.

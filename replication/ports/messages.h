@@ -112,6 +112,14 @@ struct LookedKey {
   Digest digest = 0;
 };
 
+/// What a look says of a loan: the first owner lets another one serve a key, for one batch. All but
+/// kNone have one key, and are only for peers with PeerSkills::loans.
+enum class LoanPart : uint8_t {
+  kNone = 0,
+  kAsk,  // never waits for its turn: it is answered kOverloaded where the key is in use
+  kEnd,  // the write that was told will not come. Not answered
+};
+
 /// A quorum read that tells under which dot its keys are about to be written
 /// (docs/design/read-modify-writes.md). A copy that knows of a higher one says so, and is told
 /// nothing.
@@ -121,6 +129,7 @@ struct Look {
   Dot dot;
   std::span<const LookedKey> keys;  // one at least, all of one partition
   Stamp gap = 0;  // so many stamps below the dot have to be free, too: for elements
+  LoanPart loan = LoanPart::kNone;
 };
 
 struct LookReply {

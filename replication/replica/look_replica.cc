@@ -50,6 +50,9 @@ void LookReplica::refuse(NodeId to, MessageId id, FetchStatus status) {
 
 void LookReplica::on_look(NodeId from, const Look& message, Now now) {
   const KeyRefs keys = keys_of(message.keys);
+  if (message.loan == LoanPart::kEnd) {
+    return turns_.end_loan(keys.front(), from, message.dot, now);
+  }
   if (!core_.has_cluster()) {
     return refuse(from, message.id, FetchStatus::kNotOwner);
   }
@@ -61,11 +64,12 @@ void LookReplica::on_look(NodeId from, const Look& message, Now now) {
       agreed != Replica::Agreement::kSame) {
     return refuse(from, message.id, Replica::fetch_status(agreed));
   }
-  Asked asked{from, message.id, message.epoch, message.dot, message.gap, now.mono_us, {}};
+  const bool is_loan = message.loan == LoanPart::kAsk;
+  Asked asked{from, message.id, message.epoch, message.dot, message.gap, now.mono_us, is_loan, {}};
   for (const LookedKey& looked : message.keys) {
     asked.digests.push_back(looked.digest);
   }
-  if (turns_.is_free(keys, from, now)) [[likely]] {
+  if (is_loan || turns_.is_free(keys, from, now)) [[likely]] {
     return look(asked, keys, now);
   }
   wait_for_turn(asked, keys, now);
@@ -101,11 +105,15 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   if (status != LoadStatus::kLoaded) {
     return refuse(asked.from, asked.id, FetchStatus::kFailed);
   }
+  if (asked.is_loan && (held.front().is_large() || !turns_.may_lend(keys.front(), asked.from))) {
+    return refuse(asked.from, asked.id, FetchStatus::kOverloaded);
+  }
   if (core_.guarded.contains_any(keys) || !core_.may_be_told(keys, asked.dot.stamp, now))
       [[unlikely]] {
     const bool is_over = now.mono_us > asked.came_us + core_.config.request_timeout_ms * 1000ULL;
-    return is_over || turns_.is_full() ? refuse(asked.from, asked.id, FetchStatus::kOverloaded)
-                                       : wait_for_turn(asked, keys, now);
+    return is_over || asked.is_loan || turns_.is_full()
+               ? refuse(asked.from, asked.id, FetchStatus::kOverloaded)
+               : wait_for_turn(asked, keys, now);
   }
   LookReply reply;
   reply.id = asked.id;
@@ -122,7 +130,7 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   reply.higher = Dot{};
   for (const KeyRef& key : keys) {
     if (!KINDRED_BUG(look_tells_nothing)) {
-      core_.tell(key, asked.dot, asked.from, now);
+      core_.tell(key, asked.dot, asked.from, now, asked.is_loan);
     }
   }
   core_.clock.observe(now.cluster_ms, asked.dot.stamp);

@@ -42,6 +42,7 @@ class LookReplica {
     Dot dot;
     Stamp gap = 0;
     uint64_t came_us = 0;
+    bool is_loan = false;
     boost::container::small_vector<Digest, 1> digests;
   };
   /// A write that waits for the engine.

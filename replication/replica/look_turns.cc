@@ -56,6 +56,24 @@ void LookTurns::wrote(const KeyRef& key, const Dot& dot, Now now) {
       now);
 }
 
+/// A loan that was never ended lasts until this node has looked at the key itself, as it does for
+/// whoever is refused.
+bool LookTurns::may_lend(const KeyRef& key, NodeId to) const {
+  const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
+  const bool is_taken = told != nullptr && told->is_awaited && told->by != to;
+  if (is_taken && !(told->is_loan && KINDRED_BUG(key_lent_twice))) {
+    return false;
+  }
+  return (!is_served_(key.hash) || KINDRED_BUG(busy_key_lent)) && !core_.awaited.contains(key.hash);
+}
+
+void LookTurns::end_loan(const KeyRef& key, NodeId from, const Dot& dot, Now now) {
+  const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
+  if (told != nullptr && told->by == from && told->dot <= dot) {
+    wrote(key, dot, now);
+  }
+}
+
 void LookTurns::tick(Now now) {
   if (!waiting_.empty() && !KINDRED_BUG(look_waits_for_ever)) {
     release([now](const Waiting& one) { return one.until_us <= now.mono_us; }, now);

@@ -28,6 +28,14 @@ class LookTurns {
   void wait(KeyLoads::Keys keys, NodeId by, Now now, Then then);
   /// The copy holds the write: those that waited for it go on.
   void wrote(const KeyRef& key, const Dot& dot, Now now);
+
+  /// `is_served(key_hash)`: whether requests of this node have the key, or wait for it.
+  void set_own_use(std::function<bool(uint64_t)> is_served) { is_served_ = std::move(is_served); }
+  /// Whether this node, the first owner, lets `to` serve the key for a batch: nobody else wants it.
+  bool may_lend(const KeyRef& key, NodeId to) const;
+  /// `from` will not write under this dot, nor a lower one.
+  void end_loan(const KeyRef& key, NodeId from, const Dot& dot, Now now);
+
   void tick(Now now);
   bool idle() const { return waiting_.empty(); }
 
@@ -45,6 +53,7 @@ class LookTurns {
 
   ShardCore& core_;
   std::vector<Waiting> waiting_;
+  std::function<bool(uint64_t)> is_served_;
 };
 
 }  // namespace kindred

@@ -247,7 +247,9 @@ uint64_t witness(const State& state, uint64_t now_ms) {
 }
 
 std::string encode_program(const TransactionProgram& program) {
+  constexpr size_t kSmallProgramBytes = 128;
   std::string bytes;
+  bytes.reserve(kSmallProgramBytes);
   put(&bytes, static_cast<uint16_t>(program.keys.size()));
   for (const TransactionProgram::Key& key : program.keys) {
     put(&bytes, static_cast<uint8_t>(key.is_watched ? 1 : 0));
@@ -271,6 +273,10 @@ std::string encode_program(const TransactionProgram& program) {
     }
   }
   return bytes;
+}
+
+size_t program_key_count(std::string_view bytes) {
+  return Taker(bytes).take<uint16_t>();
 }
 
 bool decode_program(std::string_view bytes, TransactionProgram* program) {

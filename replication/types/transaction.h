@@ -69,6 +69,8 @@ struct TransactionProgram {
 [[nodiscard]] std::string encode_program(const TransactionProgram& program);
 [[nodiscard]] bool decode_program(std::string_view bytes, TransactionProgram* program);
 [[nodiscard]] bool decode_action_outcomes(std::string_view bytes, std::vector<Outcome>* outcomes);
+/// How many keys an encoded program says it has.
+[[nodiscard]] size_t program_key_count(std::string_view bytes);
 
 /// What was read of a program's key; `old`, `ttl_ms` and `beside` as for a Workspace.
 struct TransactionInput {

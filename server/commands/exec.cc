@@ -51,6 +51,17 @@ void start_transaction(Call& call) {
   transaction.run(call.slot().suppressed);
 }
 
+/// Like a pipeline. Its client can't tell, so an operator can.
+void start_without_isolation(Call& call) {
+  size_t on_keys = 0;
+  call.session().transaction().for_each(
+      [&on_keys](const CommandSpec& spec, std::span<const std::string_view>) {
+        on_keys += is_on_keys(spec) ? 1 : 0;
+      });
+  call.hub().stats().exec_not_isolated += on_keys > 1 ? 1 : 0;
+  start_transaction(call);
+}
+
 /// EXEC of a queue that touches no key: it runs if no watched key has moved.
 class CheckThenRun final : public Stages {
  private:
@@ -295,7 +306,7 @@ void exec_unwatched(Call& call, KeysOfTransaction found) {
       !found.reads_all && !is_one_script) {
     exec_as_one(call, std::move(found.keys));
   } else {
-    start_transaction(call);
+    start_without_isolation(call);
   }
 }
 
@@ -357,7 +368,7 @@ bool ends_as_one(Call& call, const Outcome& outcome, bool is_watched) {
       outcome.code == OutcomeCode::kOk && !outcome.applied && outcome.has_value;
   if (!is_watched && (is_too_much || outcome.code == OutcomeCode::kRecordTooLarge ||
                       outcome.code == OutcomeCode::kMembersTooOld)) {
-    start_transaction(call);
+    start_without_isolation(call);
     return true;
   }
   if (is_too_much) {
@@ -371,7 +382,7 @@ bool ends_as_one(Call& call, const Outcome& outcome, bool is_watched) {
 }
 
 void exec_apart(Call& call, bool is_watched) {
-  is_watched ? refuse_transaction(call, kNotAsOne) : start_transaction(call);
+  is_watched ? refuse_transaction(call, kNotAsOne) : start_without_isolation(call);
 }
 
 QuorumSpec quorum_of_actions(SessionHub& hub, const KeyRef& key,

@@ -21,7 +21,7 @@ constexpr std::string_view kNoScript = "NOSCRIPT No matching script. Please use 
 /// FLUSH.
 ScriptStore::Known know_script(Call& call, std::string_view body, bool stays) {
   WorkerScripts& scripts = call.hub().scripts();
-  ScriptStore::Known known = scripts.store().find(sha1_hex(body));
+  ScriptStore::Known known = scripts.store().find(scripts.sha_of(body));
   std::string flaw;
   if (known == nullptr) {
     known = make_script(body, &flaw);

@@ -202,6 +202,7 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "expired_keys", figures.sum.expired_keys);
   line(out, "evicted_keys", uint64_t{0});
   line(out, "evicted_clients", sessions.evicted_clients);
+  line(out, "exec_not_isolated", sessions.exec_not_isolated);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
   line(out, "pubsub_channels", figures.sum.listened_count(ListenKind::kChannel));
@@ -230,6 +231,8 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "coordinated_reads", shard.coordinated_reads);
   line(out, "coordinated_writes", shard.coordinated_writes);
   line(out, "passed_on_requests", shard.passed_on_requests);
+  line(out, "key_loans", shard.key_loans);
+  line(out, "key_loans_failed", shard.key_loans_failed);
   line(out, "read_repairs", shard.read_repairs);
   line(out, "read_repairs_left", shard.read_repairs_left);
   line(out, "quorum_failures", shard.quorum_failures);

@@ -16,7 +16,12 @@ constexpr uint64_t kLookAfterMs = 1000;
 struct ClientConnections::Client final : TcpHandler {
   Client(ClientConnections& owner_in) : owner(owner_in) {}
 
-  std::span<char> read_room() override { return session->writable(kReadBytes); }
+  std::span<char> read_room() override {
+    const std::span<char> room = session->writable(kReadBytes);
+    return session->arriving_value_bytes() < LargePace::kValueBytesMin
+               ? room
+               : room.first(std::min(room.size(), owner.pace_.piece_bytes(Loop::mono_us())));
+  }
 
   void received(size_t bytes) override {
     session->commit(bytes);
@@ -149,8 +154,8 @@ void ClientConnections::send_output(Client& client) {
     if (is_paced && client.is_paused) {
       return;
     }
-    const size_t taken =
-        client.connection->send(is_paced ? output.substr(0, LargePace::kPieceBytes) : output);
+    const size_t taken = client.connection->send(
+        is_paced ? output.substr(0, pace_.piece_bytes(Loop::mono_us())) : output);
     if (taken == 0) {
       return;
     }

@@ -15,8 +15,11 @@ class LargePace {
  public:
   /// Shorter values are never held back.
   static constexpr size_t kValueBytesMin = size_t{16} << 20;
-  /// What moves between two pauses.
-  static constexpr size_t kPieceBytes = size_t{256} << 10;
+  /// What moves between two pauses. Its receiver touches fresh memory, which may take a virtual
+  /// machine 50 microseconds a page.
+  static constexpr size_t kPieceBytes = size_t{32} << 10;
+  /// A checksum over so many bytes counts like moving one.
+  static constexpr size_t kSummedPerMoved = 32;
   /// For so long after a small request, others count as being served.
   static constexpr uint64_t kServedUs = 100'000;
   /// However many values share the rate, each shows progress well within a request's time.
@@ -36,6 +39,10 @@ class LargePace {
     }
   }
 
+  /// How much to move at once. While nobody else is served, larger pieces are cheaper.
+  size_t piece_bytes(uint64_t now_us) const {
+    return serves_others(now_us) ? kPieceBytes : kLonePieceBytes;
+  }
   /// So many bytes were received or sent. Returns how long to wait before the next piece of that
   /// value.
   [[nodiscard]] uint64_t pause_ms(size_t bytes, uint64_t now_us) {
@@ -47,6 +54,12 @@ class LargePace {
     const std::lock_guard lock(mutex_);
     disk_moved_us_ = now_us;
     return now_us < hurry_until_us_ || !holds_for_disk_ ? 0 : book(bytes, now_us, &disk_free_us_);
+  }
+  /// A piece was read from the disk. That is not held to the rate: it only leaves the core free
+  /// for most of the time.
+  [[nodiscard]] uint64_t read_pause_ms(uint64_t now_us) {
+    const std::lock_guard lock(mutex_);
+    return bytes_per_s_ != 0 && serves_others(now_us) ? 1 : 0;
   }
   /// Something smaller has to wait for the large values that are being written.
   void hurry_disk(uint64_t now_us) {
@@ -60,10 +73,15 @@ class LargePace {
 
  private:
   static constexpr uint64_t kHurryUs = 1'000'000;
+  static constexpr size_t kLonePieceBytes = size_t{256} << 10;
+
+  bool serves_others(uint64_t now_us) const {
+    return now_us <= served_us_.load(std::memory_order_relaxed) + kServedUs;
+  }
 
   /// `free_us`: when what has moved so far is paid for.
   uint64_t book(size_t bytes, uint64_t now_us, uint64_t* free_us) const {
-    if (bytes_per_s_ == 0 || now_us > served_us_.load(std::memory_order_relaxed) + kServedUs) {
+    if (bytes_per_s_ == 0 || !serves_others(now_us)) {
       return 0;
     }
     *free_us = std::min(std::max(*free_us, now_us) + bytes * 1'000'000 / bytes_per_s_,

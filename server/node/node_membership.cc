@@ -409,7 +409,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .changes = (known & capability::kChanges) != 0,
                               .proposals = (known & capability::kProposals) != 0,
                               .ceilings = (known & capability::kCeilings) != 0,
-                              .many_keys = (known & capability::kManyKeys) != 0});
+                              .many_keys = (known & capability::kManyKeys) != 0,
+                              .loans = (known & capability::kLoans) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from.peer_address);
       }

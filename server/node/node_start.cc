@@ -50,10 +50,12 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 // On a storage thread, which gives way to the workers here.
 void Node::between_pieces(const plugins::Progress& progress) {
   key_moves(hash_in_stored_key(progress.key));
-  const bool is_paced = progress.written_bytes != 0 && !progress.is_awaited &&
-                        progress.value_bytes >= LargePace::kValueBytesMin;
-  const uint64_t pause_ms =
-      is_paced ? shared_.large_pace.disk_pause_ms(progress.written_bytes, Loop::mono_us()) : 0;
+  uint64_t pause_ms = 0;
+  if (!progress.is_awaited && progress.value_bytes >= LargePace::kValueBytesMin) {
+    pause_ms = progress.written_bytes == 0
+                   ? shared_.large_pace.read_pause_ms(Loop::mono_us())
+                   : shared_.large_pace.disk_pause_ms(progress.written_bytes, Loop::mono_us());
+  }
   pause_ms != 0 ? std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms))
                 : std::this_thread::yield();
 }

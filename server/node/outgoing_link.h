@@ -245,14 +245,16 @@ class PeerLinks::Outgoing final : public TcpHandler {
       owner_.events_.key_moves(frame.key_hash);
       may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin;
     }
-    if (!large_.is_ready()) {
-      return;
+    size_t bytes = kPartBytes / LargePace::kSummedPerMoved;
+    if (large_.is_ready()) {
+      std::string part;
+      large_.next_part(&part, may_pause && is_paced_ ? LargePace::kPieceBytes : kPartBytes);
+      append(part);
+      bytes = part.size();
     }
-    std::string part;
-    large_.next_part(&part);
-    append(part);
-    const uint64_t pause_ms = may_pause ? owner_.events_.large_pause_ms(part.size()) : 0;
-    if (pause_ms != 0) {
+    const uint64_t pause_ms = may_pause ? owner_.events_.large_pause_ms(bytes) : 0;
+    is_paced_ = pause_ms != 0;
+    if (is_paced_) {
       go_on_.start(pause_ms);
     }
   }
@@ -332,6 +334,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
   std::string queue_;
   size_t queue_sent_ = 0;
   PartQueue large_;        // go on once the queue is empty
+  bool is_paced_ = false;  // the last part was followed by a pause
   uint64_t moved_us_ = 0;  // when bytes last left, or there were none
   char unexpected_[16];
   // Where there is a secret, from connected() on:

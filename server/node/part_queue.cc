@@ -28,7 +28,7 @@ bool PartQueue::is_ready() {
   return true;
 }
 
-void PartQueue::next_part(std::string* part) {
+void PartQueue::next_part(std::string* part, size_t bytes_max) {
   const LargeFrame& frame = frames_.front();
   FrameHeader header;
   static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
@@ -39,7 +39,9 @@ void PartQueue::next_part(std::string* part) {
     front_sent_bytes_ = front_kept_bytes_;
     return;
   }
-  const std::string_view piece = frame.from(front_sent_bytes_).substr(0, kPartBytes);
+  const std::string_view piece =
+      frame.from(front_sent_bytes_)
+          .substr(0, front_sent_bytes_ <= frame.begin.size() ? kPartBytes : bytes_max);
   encode_frame(FrameKind::kPart, header.origin, piece, part);
   front_sent_bytes_ += piece.size();
   waiting_bytes_ -= piece.size();

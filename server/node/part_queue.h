@@ -23,7 +23,8 @@ class PartQueue {
   /// this call did a piece, and more are to do. Not where empty().
   [[nodiscard]] bool is_ready();
   /// Replaces `part` by the frame that carries the next piece. Only where is_ready().
-  void next_part(std::string* part);
+  /// `bytes_max` does not hold for the first two, by which a receiver knows a frame again.
+  void next_part(std::string* part, size_t bytes_max = kPartBytes);
 
   /// The other side has the first frame up to there: the next part says so, and the one after it
   /// goes on from there. Does nothing where the mark is of another frame, or was passed.

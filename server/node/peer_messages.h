@@ -33,6 +33,7 @@ inline constexpr uint64_t kProposals = 16384;  // takes Proposal and Votes
 inline constexpr uint64_t kResumes = 32768;    // takes frames of kinds kPartsKept and kPartsSkipped
 inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceilings
 inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
+inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the first owner
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -40,7 +41,7 @@ inline constexpr uint64_t kCapabilities =
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
-    capability::kCeilings | capability::kManyKeys;
+    capability::kCeilings | capability::kManyKeys | capability::kLoans;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

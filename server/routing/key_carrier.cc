@@ -71,15 +71,26 @@ void KeyCarrier::carry(const std::string& key) {
   ports_.send(token, read);
 }
 
-void KeyCarrier::write(ClientToken token, const std::string& key, const State& state) {
+void KeyCarrier::encode(ClientToken token, Carry& carry, const State& state) {
+  KeyRef key;
+  key.hash = make_key(carry.key, layout_.partitions()).hash;
+  if (value_bytes(state) >= kAsideBytesMin) {
+    carry.record = std::make_shared<Value>();
+    return ports_.run_aside(
+        token, [key, state, made = carry.record] { *made = encode_large_record(key, state); });
+  }
+  std::string record;
+  encode_record(key, state, &record);
+  write(token, carry.key, Value::borrowed(record));
+}
+
+void KeyCarrier::write(ClientToken token, const std::string& key, Value record) {
   Operation merge;
   merge.kind = OpKind::kPut;
   merge.modification = Modification::kCarry;
   merge.key = make_key(key, layout_.partitions());
   merge.quorum = quorum_for(merge.key, merge.kind);
-  std::string record;
-  encode_record(merge.key, state, &record);
-  merge.value = Value::borrowed(record);
+  merge.value = std::move(record);
   ports_.send(token, merge);
 }
 
@@ -97,7 +108,11 @@ void KeyCarrier::go_on(const std::function<void(const std::string& key, bool ok)
     const bool ok = outcome.code == OutcomeCode::kOk;
     Carry& carry = carries_.at(token);
     if (ok && !std::exchange(carry.is_read, true) && !outcome.state.never_written()) {
-      write(token, carry.key, outcome.state);
+      encode(token, carry, outcome.state);
+      continue;
+    }
+    if (const auto made = std::exchange(carry.record, nullptr)) {
+      write(token, carry.key, *made);
       continue;
     }
     const std::string key = std::move(carry.key);

@@ -43,6 +43,7 @@ class KeyCarrier {
   struct Carry {
     std::string key;
     bool is_read = false;
+    std::shared_ptr<Value> record;  // while another thread makes it
   };
   struct Walk {
     WalkDone done;  // null: none is under way
@@ -56,7 +57,8 @@ class KeyCarrier {
 
   ClientToken next_token();
   QuorumSpec quorum_for(const KeyRef& key, OpKind kind);
-  void write(ClientToken token, const std::string& key, const State& state);
+  void encode(ClientToken token, Carry& carry, const State& state);
+  void write(ClientToken token, const std::string& key, Value record);
   void end(const std::string& key, bool ok);
   void walk_on();
 

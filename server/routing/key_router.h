@@ -7,6 +7,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "replication/types/transaction.h"
 #include "server/routing/key_carrier.h"
 #include "server/routing/key_layout.h"
 #include "server/routing/route_ports.h"
@@ -27,7 +28,8 @@ class KeyRouter {
   /// True: there is nothing to do, and the caller sends the operation as it is.
   bool lets_pass(const Operation& operation) {
     if (!layout_.is_plain() || operation.key.is_routed ||
-        operation.modification == Modification::kTransaction) {
+        (operation.modification == Modification::kTransaction &&
+         program_key_count(operation.value.bytes()) != 1)) {
       return false;
     }
     ++in_flight_;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include "replication/ports/ports.h"
 
 namespace kindred {
@@ -16,6 +17,8 @@ class RoutePorts {
   virtual void send_scan(ClientToken token, const ScanRequest& request) = 0;
   /// A client's operation was not sent, and never will be.
   virtual void refuse(ClientToken token, Outcome&& outcome) = 0;
+  /// Runs `job` on another thread. An outcome without content answers the token afterwards.
+  virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
   /// W as configured.
   virtual uint8_t write_quorum() = 0;
 };

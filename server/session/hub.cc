@@ -218,6 +218,9 @@ void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
 }
 
 void SessionHub::number_done(ClientToken token, uint64_t number) {
+  if (token >= kFirstRouterToken) [[unlikely]] {
+    return router_.carrier().answered(token, Outcome());
+  }
   tell_session(token, [&](Session& session, const TokenParts& parts) {
     session.number_done(parts, number);
   });

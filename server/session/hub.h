@@ -248,6 +248,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     service_->submit_scan(token, request);
   }
   void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
+  void run_aside(ClientToken token, std::function<void()> job) override {
+    service().run_aside(token, std::move(job));
+  }
   uint8_t write_quorum() override { return settings_.write_quorum; }
   void admit_waiting();
   void evict_own_clients();

@@ -26,6 +26,15 @@ WorkerScripts::WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store
 
 WorkerScripts::~WorkerScripts() = default;
 
+const std::string& WorkerScripts::sha_of(std::string_view body) {
+  constexpr size_t kKeptBytesMax = 64 << 10;
+  if (body.empty() || body != last_body_) {
+    last_sha_ = sha1_hex(body);
+    last_body_ = body.size() <= kKeptBytesMax ? body : std::string_view();
+  }
+  return last_sha_;
+}
+
 void WorkerScripts::note_writer(const std::string& id) {
   constexpr size_t kWritersMax = 10'000;
   if (writers_.size() == kWritersMax) {
@@ -54,7 +63,7 @@ void WorkerScripts::give_back(Place* place) {
 }
 
 bool WorkerScripts::enter_line(uint64_t key_hash, ClientToken token, RunningScript* script) {
-  std::deque<Waiting>& line = lines_[key_hash];
+  Line& line = lines_[key_hash];
   line.push_back({token, hub_.service().mono_us(), script});
   return line.size() == 1;
 }
@@ -66,7 +75,7 @@ bool WorkerScripts::has_turn(uint64_t key_hash, ClientToken token) const {
 
 void WorkerScripts::end_long_waits(uint64_t key_hash) {
   constexpr uint64_t kWaitUsMax = 5'000'000;
-  std::deque<Waiting>& line = lines_.at(key_hash);
+  Line& line = lines_.at(key_hash);
   const uint64_t now_us = hub_.service().mono_us();
   for (auto next = line.begin() + 1; next != line.end() && now_us - next->since_us > kWaitUsMax;) {
     if (are_of_one_client(next->token, line.front().token)) {
@@ -83,7 +92,7 @@ void WorkerScripts::leave_line(uint64_t key_hash, ClientToken token) {
   if (found == lines_.end()) {
     return;
   }
-  std::deque<Waiting>& line = found->second;
+  Line& line = found->second;
   const bool had_turn = line.front().token == token;
   if (const auto own = std::ranges::find(line, token, &Waiting::token); own != line.end()) {
     line.erase(own);

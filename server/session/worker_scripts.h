@@ -1,7 +1,7 @@
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -53,6 +53,9 @@ class WorkerScripts {
   LibraryStore& libraries() { return *libraries_; }
   ScriptEngine& engine() { return engine_; }
 
+  /// sha1_hex(), which is spared where the text is that of the last call. Good until the next one.
+  const std::string& sha_of(std::string_view body);
+
   struct Place {
     ScriptRunner* runner = nullptr;
     std::unique_ptr<ScriptSession> session;
@@ -69,8 +72,9 @@ class WorkerScripts {
     uint64_t since_us = 0;
     RunningScript* script = nullptr;
   };
+  using Line = boost::container::small_vector<Waiting, 1>;
   /// Of one who is in it. The first has its turn.
-  const std::deque<Waiting>& line(uint64_t key_hash) const { return lines_.at(key_hash); }
+  const Line& line(uint64_t key_hash) const { return lines_.at(key_hash); }
   size_t line_length(uint64_t key_hash) const {
     const auto found = lines_.find(key_hash);
     return found == lines_.end() ? 0 : found->second.size();
@@ -108,10 +112,12 @@ class WorkerScripts {
   ScriptEngine engine_;
   std::vector<std::unique_ptr<Place>> places_;
   std::vector<Place*> free_places_;
-  std::unordered_map<uint64_t, std::deque<Waiting>> lines_;
+  std::unordered_map<uint64_t, Line> lines_;
   std::vector<RunningScript*> running_;
   std::vector<Busy> busy_;
   std::unordered_set<std::string> writers_;  // by id
+  std::string last_body_;
+  std::string last_sha_;
 };
 
 }  // namespace kindred

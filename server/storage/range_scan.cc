@@ -76,7 +76,7 @@ void RangeContent::check_large() {
     KeyRef key;
     key.hash = one.key_hash;
     const std::string_view record = one.record.bytes();
-    if (!has_right_checksum(key, record)) {
+    if (!is_sound_large_record(key, record)) {
       continue;  // whoever decodes it finds that too
     }
     large.push_back(one);

@@ -393,7 +393,7 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   KeyRef key;
   key.hash = asked.key_hash;
   if (result.found && result.record.size() >= kLargeValueBytes &&
-      has_right_checksum(key, result.record)) {
+      is_sound_large_record(key, result.record)) {
     result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
   }
   return result;

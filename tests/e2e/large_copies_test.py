@@ -141,6 +141,33 @@ class RocksDbTest(WatchedCluster):
             wait_until(lambda: not any(client.info("replication")["hints_pending"] for client in self.clients),
                        TIMEOUT_S, "all hints are delivered")
 
+    def test_siblings_at_a_fallback(self):
+        def has_copy(client):
+            with contextlib.suppress(redis.ResponseError):
+                return versions("d", "LOCAL")(client) == []
+            return False
+
+        fallback = next(client for client in self.clients if not has_copy(client))
+        owners = [node for node, client in zip(self.cluster.nodes, self.clients) if client is not fallback]
+        for node in owners:
+            node.pause()
+        wait_until(lambda: fallback.info("kindred")["members_up"] == 1, TIMEOUT_S, "all owners are taken for down")
+        with self.without_copies("while it stands in, and hands over"):
+            for value in (A, B):
+                fallback.execute_command("DPUT", "d", "", value, "W", 1)
+            for node in owners:
+                node.resume()
+            self.cluster.settle()
+            wait_until(lambda: all(versions("d", "LOCAL")(client) == [A, B]
+                                   for client in self.clients if client is not fallback),
+                       TIMEOUT_S, "all owners hold both")
+
+    def test_keys_are_put_together(self):
+        self.clients[0].mset({"job:1": A, "job:2": B})
+        with self.without_copies("while they are carried"):
+            self.clients[0].execute_command("KEYSPACE", "SET", "job:*", "TOGETHER", 0)
+            self.assertTrue(self.clients[1].mget("job:1", "job:2") == [A, B])
+
     def test_a_member_leaves(self):
         keys = [f"key:{number}" for number in range(4)]
         for key in keys:

@@ -124,6 +124,7 @@ class RoutedCluster {
       peer.shard().submit_scan(token, request, cluster.world.now);
     }
     void refuse(ClientToken token, Outcome&& outcome) override { cluster.judge(token, outcome); }
+    void run_aside(ClientToken, std::function<void()>) override { FAIL() << "no value is large"; }
     uint8_t write_quorum() override { return 2; }
     std::shared_ptr<const ClusterDocument> document() override { return known; }
     NodeId driver_for(NodeId named) override {

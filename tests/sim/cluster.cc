@@ -216,6 +216,8 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("read_repair", metrics.read_repairs);
   probes_.add("hedged", metrics.hedged_reads);
   probes_.add("passed_on", metrics.passed_on_requests);
+  probes_.add("loan", metrics.key_loans);
+  probes_.add("loan_failed", metrics.key_loans_failed);
   probes_.add("filled", metrics.filled_copies);
   probes_.add("exchanged", metrics.exchanges);
   probes_.add("exchange_failed", metrics.failed_exchanges);

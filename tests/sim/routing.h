@@ -39,6 +39,10 @@ class SimRouting final : private RoutePorts, private RegrouperPorts {
   void send(ClientToken token, const Operation& operation) override;
   void send_scan(ClientToken token, const ScanRequest& request) override;
   void refuse(ClientToken token, Outcome&& outcome) override;
+  void run_aside(ClientToken token, std::function<void()> job) override {
+    job();
+    router_.carrier().answered(token, Outcome());
+  }
   uint8_t write_quorum() override;
 
   std::shared_ptr<const ClusterDocument> document() override;

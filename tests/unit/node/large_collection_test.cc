@@ -254,7 +254,7 @@ TEST_F(LargeCollection, DeletedItGoesAsOneState) {
 }
 
 TEST(BusyOwner, IsFollowedByWritesOfThatKeyForAWhile) {
-  Node node({2, 1, 3});
+  Node node({2, 1, 3}, Node::without_loans());
   std::string bytes;
   for (int i = 0; i < 2; ++i) {
     node.submit(put("a", &bytes));

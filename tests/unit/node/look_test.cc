@@ -238,7 +238,7 @@ TEST(LookAfterAStart, WaitsForTheTimeOfTheCluster) {
 }
 
 TEST(FirstOwnerThatIsBehind, IsWaitedForAndGetsAKeysRequestsInTheirOrder) {
-  Node node({2, 1, 3});
+  Node node({2, 1, 3}, Node::without_loans());
   node.submit(Node::modify(Modification::kAppend, 0, "a"), /*connection=*/1);
   const Sent first = node.ports.take<PassOn>().at(0);
   node.shard().receive(2, PassOnReply{first.as<PassOn>()->id, PassOnStatus::kBehind}, node.now);

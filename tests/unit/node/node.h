@@ -38,6 +38,13 @@ class Node {
     return config;
   }
 
+  /// All read-modify-writes are passed on to the first owner, as those of contested keys are.
+  static ShardConfig without_loans() {
+    ShardConfig config = default_config();
+    config.borrows_keys = false;
+    return config;
+  }
+
   /// kPartition is between two lists from `epoch` on.
   void move(const Move& move, Epoch epoch) {
     moves_ = {move};

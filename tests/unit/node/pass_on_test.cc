@@ -40,7 +40,7 @@ TEST(PassOn, ARefusalMovesItToTheNext) {
 }
 
 TEST(PassOn, AModifyRunsAtTheFirstHealthyPrimary) {
-  Node node({2, 1, 3});
+  Node node({2, 1, 3}, Node::without_loans());
   const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
   std::vector<Sent> passed = node.ports.take<PassOn>();
   ASSERT_EQ(passed.size(), 1U);
@@ -81,7 +81,7 @@ TEST(QueuedRequest, IsToldOfUntilItsBatchIsStuck) {
 
 // Its client may write next, and that has to be the later write.
 TEST(PassOn, AWriteIsStampedAboveTheOneThatAnotherNodeToldOf) {
-  Node node({2, 1, 3});
+  Node node({2, 1, 3}, Node::without_loans());
   node.submit(Node::modify(Modification::kIncrement, 1));
   Outcome outcome;
   outcome.dot = {stamp_at_ms(node.now.cluster_ms + 5000), 77};
