@@ -3,10 +3,14 @@ connections. Each figure is the median of the ratios within one repetition."""
 
 import argparse
 import concurrent.futures
+import os
 import statistics
+import tempfile
+import time
 
 import servers
 from harness.cluster import redis_cli
+from harness.wait import wait_for_time
 from measure import loadgen
 from redis_benchmark import redis_benchmark
 
@@ -19,27 +23,48 @@ RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP
 SCRIPTS_A_SECOND = 1000
 P99_GROWTH_MAX = 1.5
 P99_SECONDS = 3
-# The other clients, 50 connections: their name, and the load generator's options.
-OTHERS = {"SET": "--command set", "GET": "--command get", "10,000 GETs/s": "--command get --rate 10000"}
+NODES = 3
+# The other clients: their name, and the options of their load generators. The first one's p99 counts.
+OTHERS = {"SET": ["--command set"],
+          "GET among SETs": ["--command get --connections 40", "--command set --connections 10"],
+          "GET": ["--command get"],
+          "10,000 GETs/s": ["--command get --rate 10000"]}
 
 
-def p99_growth(port, options):
-    """By how much a thousand scripts a second raise the p99 of other clients at the same node.
-
-    The scripts come on time, each over a connection that is free.
-    """
-    def p99_us():
-        return loadgen([port], *options.split(), "--seconds", P99_SECONDS)["p99_us"]
-
-    quiet = p99_us()
-    with concurrent.futures.ThreadPoolExecutor(1) as beside:
-        running = beside.submit(loadgen, [port], "--command", "script", "--keys", 1000,
-                                "--rate", SCRIPTS_A_SECOND, "--seconds", P99_SECONDS)
-        growth = p99_us() / quiet
-    scripts = running.result()
+def send_scripts(port):
+    """They come on time, each over a connection that is free. Returns how many a second."""
+    scripts = loadgen([port], "--command", "script", "--keys", 1000, "--rate", SCRIPTS_A_SECOND,
+                      "--seconds", P99_SECONDS)
     if scripts["errors"]:
         raise RuntimeError(f"{scripts['errors']} scripts failed, the first with {scripts['first_error']}")
-    return growth, scripts["ops_per_s"]
+    return scripts["ops_per_s"]
+
+
+def sync_a_file(_port):
+    """As often as the nodes sync for those scripts, and asks no node: what the machine's disk does to others."""
+    with tempfile.TemporaryFile(buffering=0) as file:
+        began, syncs = time.time(), 0
+        while time.time() < began + P99_SECONDS:
+            for _ in range(NODES):
+                os.pwrite(file.fileno(), bytes(100), 0)
+                os.fdatasync(file.fileno())
+            syncs += NODES
+            wait_for_time(began + syncs / NODES / SCRIPTS_A_SECOND)
+    return syncs / P99_SECONDS
+
+
+def p99_growth(port, others):
+    """By how much scripts raise the p99 of other clients at the same node, and their rate; then the same of syncs."""
+    with concurrent.futures.ThreadPoolExecutor(len(others) + 1) as pool:
+        def p99_us():
+            results = pool.map(lambda options: loadgen([port], *options.split(), "--seconds", P99_SECONDS), others)
+            return list(results)[0]["p99_us"]
+
+        quiet, figures = p99_us(), []
+        for load in (send_scripts, sync_a_file):
+            running = pool.submit(load, port)
+            figures += [p99_us() / quiet, running.result()]
+    return figures
 
 
 def measure(port, redis_port, load):
@@ -61,7 +86,7 @@ def main():
     parser.add_argument("--pipeline", type=int, default=1)
     options = parser.parse_args()
     runs, redis = [], servers.RedisServers(replicas=0)
-    with servers.Subject("commands", (), nodes=3).servers() as cluster:
+    with servers.Subject("commands", (), nodes=NODES).servers() as cluster:
         try:
             redis.start()
             for number in range(options.repetitions):
@@ -74,8 +99,9 @@ def main():
         print(f"{name:20}{statistics.median(run[name] for run in runs):8,.0f} a second, {ratio:5.2f} x {beside}"
               + ("" if ratio >= goal else f"   below {goal:.2f}"))
     for name in (f"p99 of {others}" for others in OTHERS):
-        growth, rate = map(statistics.median, zip(*(run[name] for run in runs)))
-        print(f"{name:21}{growth:7.2f} x beside {rate:,.0f} scripts a second"
+        growth, rate, by_syncs, syncs = map(statistics.median, zip(*(run[name] for run in runs)))
+        print(f"{name:21}{growth:7.2f} x beside {rate:,.0f} scripts a second,"
+              f"{by_syncs:6.2f} x beside {syncs:,.0f} syncs of another process"
               + ("" if growth <= P99_GROWTH_MAX else f"   above {P99_GROWTH_MAX}"))
 
 

@@ -124,7 +124,8 @@ def percentile_ms(samples, share):
 
 def show(phases, samples):
     quiet_p99 = {}
-    for (name, begin), (_, end) in zip(phases, phases[1:]):
+    spans = [(name, begin, end) for (name, begin), (_, end) in zip(phases, phases[1:])]
+    for name, begin, end in (*spans, ("in all", dict(phases)["halted"], phases[-1][1])):
         for command in ("GET", "SET"):
             within = [one for one in samples if begin <= one.sent < end and one.command == command]
             if not within:

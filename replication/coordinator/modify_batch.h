@@ -50,7 +50,7 @@ struct ModifyBatch {
   bool is_transaction = false;
   bool is_agreed = false;  // by the owners' vote
   NodeId lender = 0;       // the first owner, where it runs on a loan of its key
-  NodeId borrower = 0;     // at the first owner: one whose write has not come in time
+  NodeId borrower = 0;     // at the first owner: the last one, whose write may be under way
   Epoch epoch = 0;
   ResolvedQuorum quorum;
   Dot dot;             // told, and written with

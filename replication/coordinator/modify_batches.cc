@@ -266,10 +266,8 @@ void ModifyBatches::give_back(Batch& batch, size_t from) {
 /// The next batches of its keys may begin.
 void ModifyBatches::release(Batch& batch, Now now) {
   batch.is_released = true;
-  if (batch.lender != 0 && batch.phase == Batch::Phase::kLooking && !batch.dot.is_zero() &&
-      !KINDRED_BUG(loan_never_ended)) {
-    batch.gap = 0;
-    ask(batch, batch.lender, LoanPart::kEnd);
+  if (batch.lender != 0 && batch.phase == Batch::Phase::kLooking) {
+    end_loan(batch, now);
   }
   for (const Batch::Key& one : batch.keys) {
     const auto place = queues_.find(one.key.hash());

@@ -114,7 +114,8 @@ class ModifyBatches {
   // modify_loan.cc
   void ask_lender(Batch& batch, const HeldKey& held, Now now);
   void on_lender_reply(Batch& batch, const LookReply& reply, Now now);
-  void give_up_loan(Batch& batch, Now now);
+  void end_loan(Batch& batch, Now now);
+  void give_up_loan(Batch& batch, Now now, LoanFailure why = LoanFailure::kRefused);
 
   // modify_write.cc
   /// What this copy held of a key before the batch.

@@ -215,7 +215,7 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
     }
   }
   if (batch->lender != 0) {
-    return batch->seen.size() == 0 ? give_up_loan(*batch, now) : void();
+    return batch->seen.size() == 0 ? give_up_loan(*batch, now, LoanFailure::kTooLate) : void();
   }
   // One more is asked in place of each that is silent.
   const uint16_t partition = batch->partition();

@@ -11,7 +11,7 @@ namespace kindred {
 /// This copy is not told yet: it would refuse the write of whoever has the key now.
 void ModifyBatches::ask_lender(Batch& batch, const HeldKey& held, Now now) {
   if (held.is_large()) {
-    return give_up_loan(batch, now);
+    return give_up_loan(batch, now, LoanFailure::kTooLarge);
   }
   if (KINDRED_BUG(borrower_told_early)) {
     core_.tell(batch.keys.front().key.ref(), batch.dot, core_.self, now);
@@ -39,6 +39,7 @@ void ModifyBatches::on_lender_reply(Batch& batch, const LookReply& reply, Now no
     return look(batch, told.stamp, now);
   }
   ++core_.metrics.key_loans;
+  parts_.placing.loan_pauses().note_granted(batch.lender);
   const Ack lender = core_.ack_of(batch.lender, partition, core_.config.durability);
   batch.seen.add(lender);
   batch.told.add(lender);
@@ -46,9 +47,20 @@ void ModifyBatches::on_lender_reply(Batch& batch, const LookReply& reply, Now no
   go_on_looking(batch, now);
 }
 
+/// No write will come: neither copy lets others wait for it.
+void ModifyBatches::end_loan(Batch& batch, Now now) {
+  if (batch.dot.is_zero() || KINDRED_BUG(loan_never_ended)) {
+    return;
+  }
+  batch.gap = 0;
+  ask(batch, batch.lender, LoanPart::kEnd);
+  parts_.turns.end_loan(batch.keys.front().key.ref(), core_.self, batch.dot, now);
+}
+
 /// Nothing is written yet: its requests are placed anew. So are those of this node's clients that
 /// wait behind it, or they could overtake.
-void ModifyBatches::give_up_loan(Batch& batch, Now now) {
+void ModifyBatches::give_up_loan(Batch& batch, Now now, LoanFailure why) {
+  parts_.placing.loan_pauses().note_failed(batch.keys.front().key.hash(), batch.lender, why, now);
   ++core_.metrics.key_loans_failed;
   Living leaving = living_requests(batch);
   for (CoordinatedOp* request : leaving) {

@@ -145,7 +145,7 @@ void ModifyBatches::tell_own(Batch& batch, Now now) {
     const ToldStamps::Told* before =
         batch.lender == 0 ? core_.told_stamps.find(one.key.hash()) : nullptr;
     if (before != nullptr && before->is_loan) {
-      if (before->is_awaited && !KINDRED_BUG(late_borrower_passed_over)) {
+      if ((before->is_awaited || batch.borrower == 0) && !KINDRED_BUG(late_borrower_passed_over)) {
         batch.borrower = before->by;
       }
     } else if (before != nullptr && before->by != core_.self && before->by != 0) [[unlikely]] {
@@ -207,7 +207,7 @@ void ModifyBatches::ask(Batch& batch, NodeId node, LoanPart loan) {
 ///
 /// Two nodes that serve one key do better to ask each other, as they do by the list: then the third
 /// copy is told nothing, and refuses neither's write. So only the first owner chooses, and only
-/// while no other has looked at its keys. A borrower that is late is asked for the same reason.
+/// while no other has looked at its keys. The last borrower is asked for the same reason.
 void ModifyBatches::ask_nearest(Batch& batch, std::span<const NodeId> owners) {
   const CoordinatedOp* first = parts_.requests.find(batch.requests.front());
   const NodeId node = batch.borrower != 0                             ? batch.borrower

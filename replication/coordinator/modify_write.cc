@@ -102,6 +102,9 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   Requests run(requests.data(), requests.size());
   read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
   const BatchInput input = input_of(batch, run, states, {before.data(), before.size()}, now);
+  if (batch.lender != 0 && bytes_to_compute(input) >= kLargeValueBytes) [[unlikely]] {
+    return give_up_loan(batch, now, LoanFailure::kTooLarge);  // the lender would not wait so long
+  }
   std::optional<ComputedBatch> done =
       input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin
           ? compute_aside(batch, input, now)
@@ -190,6 +193,9 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
       one.record = core_.encode_to_keep(keys[i], states[i]);
     }
     bytes += one.record.size() + (writes.size() > 1 ? one.key.key.size() : 0);
+  }
+  if (batch.lender != 0 && bytes >= kLargeValueBytes) [[unlikely]] {
+    return give_up_loan(batch, now, LoanFailure::kTooLarge);
   }
   written_bytes_ += bytes;
   if (const OutcomeCode error = core_.size_error(bytes); error != OutcomeCode::kOk) {

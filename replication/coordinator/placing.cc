@@ -16,8 +16,6 @@ constexpr uint64_t kBusyUs = 500'000;
 constexpr uint64_t kCatchUpUs = 250'000;
 /// Work on a large record is told of several times within this.
 constexpr uint64_t kLargeSilenceUs = 250'000;
-/// For so long after a loan has failed the key's requests go straight to its first owner.
-constexpr uint64_t kContestedUs = 1'000'000;
 
 /// Whether a read-modify-write is of one key, small, and needs no place in the first owner's queue.
 bool suits_a_loan(const Operation& operation) {
@@ -80,16 +78,14 @@ bool Placing::may_borrow(const CoordinatedOp& op, const Operation& operation, No
                        !core_.is_moving(partition) && core_.silent.empty() &&
                        core_.owners_up(partition) == core_.copies_of(partition) &&
                        core_.shared_skills(partition).has_all();
-  const Contested& contested = contested_[op.key.hash() % contested_.size()];
   const CoordinatedOp* before = op.line.before;
   return is_well && op.quorum.modify_read == 2 && op.quorum.write.needed <= 2 &&
-         (contested.key_hash != op.key.hash() || contested.until_us <= now.mono_us) &&
+         loan_pauses_.allows(op.key.hash(), core_.owners(partition).front(), now) &&
          (before == nullptr || before->stage != CoordinatedOp::Stage::kElsewhere) &&
          core_.large_keys.find(op.key.ref()) == nullptr;
 }
 
 void Placing::place_without_loan(CoordinatedOp& op, Now now) {
-  contested_[op.key.hash() % contested_.size()] = {op.key.hash(), now.mono_us + kContestedUs};
   op.loan = CoordinatedOp::Loan::kFailed;
   --core_.metrics.coordinated_writes;  // whoever runs it now counts it
   place_again(op, now);

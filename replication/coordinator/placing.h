@@ -1,10 +1,10 @@
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <unordered_map>
 
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/loan_pauses.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 
@@ -32,8 +32,9 @@ class Placing {
   void place_again(CoordinatedOp& op, Now now);
   /// The same where what this node holds can't be read.
   void leave(CoordinatedOp& op, Now now);
-  /// The same where the key was not lent. Its next requests ask for no loan either, for a while.
+  /// The same where the key was not lent.
   void place_without_loan(CoordinatedOp& op, Now now);
+  LoanPauses& loan_pauses() { return loan_pauses_; }
   /// Places a request that is kept again a little later.
   void delay(CoordinatedOp& op, Now now);
   /// Places the requests that were held, and whose turn has come (KeyLines).
@@ -53,12 +54,6 @@ class Placing {
   struct Busy {
     NodeId node = 0;
     uint64_t since_us = 0;  // or since it last answered one
-  };
-
-  /// A key that other nodes want, too.
-  struct Contested {
-    uint64_t key_hash = 0;
-    uint64_t until_us = 0;
   };
 
   [[nodiscard]] bool may_borrow(const CoordinatedOp& op, const Operation& operation, Now now) const;
@@ -82,7 +77,7 @@ class Placing {
   RequestRunner& runner_;
   std::unordered_map<uint64_t, Busy> busy_;         // by key hash
   std::unordered_map<NodeId, uint64_t> queued_us_;  // when each last said PassOnStatus::kQueued
-  std::array<Contested, 1024> contested_{};  // by key hash; one that is driven out costs a trip
+  LoanPauses loan_pauses_;
 };
 
 }  // namespace kindred

@@ -65,6 +65,9 @@ void LookReplica::on_look(NodeId from, const Look& message, Now now) {
     return refuse(from, message.id, Replica::fetch_status(agreed));
   }
   const bool is_loan = message.loan == LoanPart::kAsk;
+  if (is_loan && !turns_.may_lend(keys.front(), from)) {
+    return refuse(from, message.id, FetchStatus::kOverloaded);  // without waiting for a load
+  }
   Asked asked{from, message.id, message.epoch, message.dot, message.gap, now.mono_us, is_loan, {}};
   for (const LookedKey& looked : message.keys) {
     asked.digests.push_back(looked.digest);
@@ -303,6 +306,10 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     ack.status = is_higher_told && !is_change && !message.is_agreed
                      ? AckStatus::kOutrun
                      : replica_.read_entry(message, i, keys[i], &incoming[i], now);
+    if (ack.status == AckStatus::kOutrun && held[i].state.context.covers(message.dot) &&
+        is_storing(from, message.id)) {
+      return;  // it came twice: a refusal now would pass the answer to the first
+    }
     if (ack.status != AckStatus::kStored) {
       ack.highest = is_higher_told ? told : replica_.flush_dot();
       if (message.is_agreed && message.dot.stamp <= core_.dead().up_to(keys[i])) {
@@ -339,6 +346,12 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     core_.news.note_arrival(key, message.dot.stamp, now);
     turns_.wrote(key, message.dot, now);
   }
+}
+
+bool LookReplica::is_storing(NodeId from, MessageId id) const {
+  return writes_.any_of([&](const Writing& one) {
+    return one.stores_left > 0 && one.from == from && one.ack.id == id;
+  });
 }
 
 void LookReplica::end(Writing& writing, Now now) {

@@ -69,6 +69,7 @@ class LookReplica {
   void store_agreed(const Proposals::Write& write, Now now);
   void store(NodeId from, const LookedWrite& message, KeyLoads::Keys keys, std::span<HeldKey> held,
              Now now);
+  bool is_storing(NodeId from, MessageId id) const;
   void end(Writing& writing, Now now);
   void acknowledge(NodeId to, const ReplicateAck& ack) {
     if (to != core_.self) {

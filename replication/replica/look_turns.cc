@@ -59,6 +59,9 @@ void LookTurns::wrote(const KeyRef& key, const Dot& dot, Now now) {
 /// A loan that was never ended lasts until this node has looked at the key itself, as it does for
 /// whoever is refused.
 bool LookTurns::may_lend(const KeyRef& key, NodeId to) const {
+  if (core_.yields || core_.draining || !core_.takes_writes()) {
+    return false;  // another owner serves its keys
+  }
   const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
   const bool is_taken = told != nullptr && told->is_awaited && told->by != to;
   if (is_taken && !(told->is_loan && KINDRED_BUG(key_lent_twice))) {

@@ -6,6 +6,9 @@ import subprocess
 import sys
 import unittest
 
+import redis
+from harness.cluster import Cluster
+
 ENDURE = pathlib.Path(__file__).resolve().parent.parent / "endure" / "run.py"
 
 
@@ -15,6 +18,13 @@ class CountersTest(unittest.TestCase):
         done = subprocess.run([sys.executable, ENDURE, "counters", "--minutes", "0.6", "--rate", "0"],
                               capture_output=True, text=True, timeout=300)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def test_keys_that_nobody_else_wants_are_served_at_the_clients_node(self):
+        with Cluster(3) as cluster:
+            for turn, port in enumerate(cluster.ports):
+                client = redis.Redis(port=port)
+                self.assertEqual([client.incr(f"n{number}") for number in range(100)], [turn + 1] * 100)
+            self.assertGreater(sum(redis.Redis(port=port).info("replication")["key_loans"] for port in cluster.ports), 0)
 
 
 if __name__ == "__main__":

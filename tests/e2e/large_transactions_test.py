@@ -23,6 +23,12 @@ class LargeTransactionsTest(unittest.TestCase):
         self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
+    def test_queues_beyond_the_bound_are_counted(self):
+        self.start(1, {"request-timeout-ms": 10000})
+        for keys, counted in ((1, 0), (1024, 0), (1025, 1)):
+            set_as_one(self.clients[0], {f"{{t}}{number}": keys for number in range(keys)})
+            self.assertEqual(self.clients[0].info("stats")["exec_not_isolated"], counted)
+
     def test_nobody_sees_a_part_of_a_thousand_writes(self):
         self.start(3, {"request-timeout-ms": 10000})
         keys = [f"{{t}}{number}" for number in range(1000)]

@@ -31,12 +31,13 @@ class LendingCluster {
   }
 
   /// Each node has one client, which sends ahead.
-  ClientToken ask(NodeId node, Modification what, uint64_t key = 0) {
+  ClientToken ask(NodeId node, Modification what, uint64_t key = 0, int64_t number = 1) {
     Operation operation;
     operation.key = world.key(key);
     operation.kind = OpKind::kModify;
     operation.modification = what;
-    operation.integer = 1;
+    operation.integer = number;
+    operation.value = Value::borrowed(what == Modification::kSetRange ? "x" : "");
     asked_at_[++world.tokens] = node;
     shard(node).submit(world.tokens, operation, world.now, /*connection=*/1);
     return world.tokens;
@@ -229,6 +230,32 @@ TEST_F(Loans, TheBorrowersCopyRefusesWhatWasComputedBeforeItsLook) {
   deliver_all();
   EXPECT_EQ(answer(borrowed), 1);
   EXPECT_EQ(answer(earlier), kError);
+}
+
+TEST_F(Loans, WhatGrowsLargeGoesToTheFirstOwnerAtOnce) {
+  const ClientToken token = ask(2, Modification::kSetRange, 0, 1'000'000);
+  deliver_all();
+  EXPECT_EQ(answer(token), 1'000'001);
+  EXPECT_EQ(shard(2).metrics().passed_on_requests, 1U);
+}
+
+TEST_F(Loans, AnOwnerWithAFullDiskLendsNothing) {
+  shard(1).set_storage(StorageTrouble::kFull);
+  const ClientToken token = increment(3);
+  deliver_all();
+  EXPECT_EQ(answer(token), 1);
+  EXPECT_EQ(shard(3).metrics().key_loans, 0U);
+}
+
+TEST_F(Loans, AnOwnerThatIsAlwaysLateIsAskedEverMoreSeldom) {
+  for (uint64_t second = 0; second < 60; ++second) {
+    const ClientToken token = increment(3, second);
+    pass_ms(80);
+    deliver_all();
+    EXPECT_EQ(answer(token), 1);
+    pass_ms(920);
+  }
+  EXPECT_EQ(shard(3).metrics().key_loans_failed, 4U);
 }
 
 TEST_F(Loans, AnOwnerOfTheVersionBeforeIsAskedForNone) {

@@ -37,7 +37,7 @@ const LookReply* answer(std::vector<Sent>& kept, Node& node) {
   return kept.empty() ? nullptr : kept.back().as<LookReply>();
 }
 
-AckStatus write(Node& node, NodeId from, const Dot& dot, std::string_view value) {
+void send_write(Node& node, NodeId from, const Dot& dot, std::string_view value) {
   const std::string record = node.ports.records.add(register_state(dot, value));
   const RangeEntry entry{Node::key("k"), record};
   LookedWrite message;
@@ -46,6 +46,10 @@ AckStatus write(Node& node, NodeId from, const Dot& dot, std::string_view value)
   message.dot = dot;
   message.entries = {&entry, 1};
   node.shard().receive(from, message, node.now);
+}
+
+AckStatus write(Node& node, NodeId from, const Dot& dot, std::string_view value) {
+  send_write(node, from, dot, value);
   return node.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status;
 }
 
@@ -101,6 +105,15 @@ TEST(LookForElements, AsksForAStampForEach) {
   const std::vector<Sent> looks = node.ports.take<Look>();
   ASSERT_FALSE(looks.empty());
   EXPECT_GE(looks[0].as<Look>()->gap, 2U);
+}
+
+TEST_F(LookAtACopy, DoesNotRefuseAWriteThatItIsStoring) {
+  node_.ports.store_status = StoreStatus::kPending;
+  send_write(node_, kAsker, dot_at(node_, 0), "w");
+  look(node_, kOther, dot_at(node_, 1));
+  send_write(node_, kAsker, dot_at(node_, 0), "w");
+  node_.shard().stored(node_.ports.stores.at(0).token, true, node_.now);
+  EXPECT_EQ(node_.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kStored);
 }
 
 TEST_F(LookAtACopy, OutrunsTheWritesOfEarlierLooks) {
