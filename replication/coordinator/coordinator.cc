@@ -32,6 +32,7 @@ MessageId message_id(const CoordinatedOp& op) {
       return true;  // whoever runs it refuses it
     }
     return (skills.many_keys || program.keys.size() <= TransactionProgram::kFewKeysMax) &&
+           (skills.most_keys || program.keys.size() <= TransactionProgram::kManyKeysMax) &&
            std::all_of(program.actions.begin(), program.actions.end(),
                        [skills](const auto& action) {
                          return can_run(skills, action.operation) &&

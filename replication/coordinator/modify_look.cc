@@ -82,7 +82,8 @@ void ModifyBatches::wait_for_turn(const Batch& batch, Stamp above, Now now) {
   parts_.turns.wait(keys_of(batch), core_.self, now, [this, id = batch.id, above](Now later) {
     // One that has just ended may be woken by the write of the batch that took its place.
     if (Batch* waited = table_.find(id); waited != nullptr && !waited->is_released) {
-      look_at_own(*waited, above, later);
+      parts_.turns.is_lent(keys_of(*waited), later) ? wait_for_turn(*waited, above, later)
+                                                    : look_at_own(*waited, above, later);
     }
   });
 }

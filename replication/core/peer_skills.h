@@ -17,10 +17,11 @@ struct PeerSkills {
   bool ceilings = true;   // takes FetchRangeReply::ceilings
   bool many_keys = true;  // runs transactions of more than TransactionProgram::kFewKeysMax keys
   bool loans = true;      // takes Look::loan
+  bool most_keys = true;  // runs transactions of more than TransactionProgram::kManyKeysMax keys
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals && ceilings && many_keys && loans;
+           proposals && ceilings && many_keys && loans && most_keys;
   }
 };
 

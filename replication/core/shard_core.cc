@@ -213,6 +213,7 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
       shared.proposals = shared.proposals && skills.proposals;
       shared.many_keys = shared.many_keys && skills.many_keys;
       shared.loans = shared.loans && skills.loans;
+      shared.most_keys = shared.most_keys && skills.most_keys;
     }
   }
   return shared;

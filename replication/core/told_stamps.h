@@ -64,6 +64,13 @@ class ToldStamps {
       told_[place].is_awaited = false;
     }
   }
+  /// The write with that dot will be sent again: a loan for it begins anew.
+  void renew_loan(uint64_t key_hash, const Dot& dot, uint64_t now_us) {
+    const size_t place = place_of(key_hash);
+    if (place != kNowhere && told_[place].is_loan && told_[place].dot == dot) {
+      told_[place].at_us = now_us;
+    }
+  }
   bool empty() const { return hashes_.empty(); }
 
  private:

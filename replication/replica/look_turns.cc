@@ -70,6 +70,14 @@ bool LookTurns::may_lend(const KeyRef& key, NodeId to) const {
   return (!is_served_(key.hash) || KINDRED_BUG(busy_key_lent)) && !core_.awaited.contains(key.hash);
 }
 
+bool LookTurns::is_lent(KeyLoads::Keys keys, Now now) const {
+  return std::ranges::any_of(keys, [&](const KeyRef& key) {
+    const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
+    return told != nullptr && told->is_loan && told->is_awaited &&
+           now.mono_us < told->at_us + ToldStamps::kPatienceUs;
+  });
+}
+
 void LookTurns::end_loan(const KeyRef& key, NodeId from, const Dot& dot, Now now) {
   const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
   if (told != nullptr && told->by == from && told->dot <= dot) {

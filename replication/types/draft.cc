@@ -11,7 +11,8 @@ namespace kindred {
 namespace {
 
 constexpr size_t kDraftBytesMax = size_t{16} << 20;
-constexpr size_t kDraftActionsMax = 10'000;
+constexpr size_t kDraftActionsMax = 16'384;
+constexpr size_t kSearchedKeys = 8;  // most drafts have no more, and need no index
 constexpr ActorId kMadeUpActor = 1;
 
 bool changes_its_key(const Draft::Action& action) {
@@ -26,6 +27,7 @@ void Draft::begin(uint64_t now_ms, uint32_t clock_error_ms, uint64_t value_bytes
   limits_.value_bytes_max = value_bytes_max;
   workspaces_.clear();
   versions_.reset();
+  places_.clear();
   keys_.clear();
   actions_.clear();
   command_begin_ = bytes_ = 0;
@@ -37,9 +39,13 @@ void Draft::allow_versions(Resolve resolve, size_t siblings_max) {
 }
 
 size_t Draft::place_of(std::string_view name) const {
-  const auto found =
-      std::find_if(keys_.begin(), keys_.end(), [&](const Key& one) { return one.name == name; });
-  return static_cast<size_t>(found - keys_.begin());
+  for (size_t place = 0; place < std::min(size(), kSearchedKeys); ++place) {
+    if (keys_[place].name == name) {
+      return place;
+    }
+  }
+  const auto found = places_.find(name);
+  return found == places_.end() ? size() : found->second;
 }
 
 size_t Draft::first_place() const {
@@ -52,6 +58,9 @@ void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace
   added.name = key.key;
   added.ref = key;
   added.ref.key = added.name;
+  if (size() > kSearchedKeys) {
+    places_.emplace(added.name, size() - 1);
+  }
   added.witness = witness(read.state, time_.now_ms);
 
   const State& state = read.state;

@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "replication/types/action_runner.h"
@@ -20,8 +21,7 @@ namespace kindred {
 /// (docs/design/scripts.md).
 class Draft {
  public:
-  /// Fewer than a program may have: each is read in full, and again after each conflict.
-  static constexpr size_t kKeysMax = TransactionProgram::kFewKeysMax;
+  static constexpr size_t kKeysMax = TransactionProgram::kKeysMax;
 
   using Action = TransactionProgram::Action;
 
@@ -75,6 +75,7 @@ class Draft {
 
   MutationTime time_{0};
   std::deque<Key> keys_;
+  std::unordered_map<std::string_view, size_t> places_;  // of all but the first few
   std::vector<Workspace> workspaces_;
   MutationLimits limits_;
   ActionRunner runner_{workspaces_, limits_};

@@ -21,7 +21,9 @@ class VersionActions;
 /// Commands on keys of one partition that are carried out as one, if those of the keys that are
 /// watched are still as they were.
 struct TransactionProgram {
-  static constexpr size_t kKeysMax = 1024;
+  static constexpr size_t kKeysMax = 4096;
+  /// The same at nodes without PeerSkills::most_keys.
+  static constexpr size_t kManyKeysMax = 1024;
   /// The same at nodes without PeerSkills::many_keys.
   static constexpr size_t kFewKeysMax = 256;
   /// By commands that change a part of a value, as nothing else runs meanwhile.

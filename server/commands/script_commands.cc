@@ -1,5 +1,6 @@
 // What a running script calls.
 #include <algorithm>
+#include <unordered_set>
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/introspection.h"
@@ -125,29 +126,48 @@ bool ScriptRun::carry_out(Call& call) {
   return has_keys(call, *spec, names) && run_on_keys(call, *spec);
 }
 
+/// Each once, in their order, and at most one more than a draft may have.
+std::vector<std::string_view> ScriptRun::unknown_keys(
+    std::span<const std::string_view> names) const {
+  std::vector<std::string_view> unknown;
+  std::unordered_set<std::string_view> seen;
+  for (size_t i = 0; i < names.size() && unknown.size() <= Draft::kKeysMax; ++i) {
+    if (!keys_.knows(names[i]) && (names.size() == 1 || seen.insert(names[i]).second)) {
+      unknown.push_back(names[i]);
+    }
+  }
+  return unknown;
+}
+
+/// Its next try reads them all at once, and so may end while its claim holds.
+void ScriptRun::remember_keys() {
+  const Draft& draft = keys_.draft();
+  keys_before_.clear();
+  for (size_t place = 0; place < draft.size() && draft.key(0).database == database_; ++place) {
+    keys_before_.emplace_back(draft.key(place).key);
+  }
+}
+
 /// Whether they are known; else they are asked for, and the command runs then. `names` stay where
 /// they are meanwhile.
 bool ScriptRun::has_keys(Call& call, const CommandSpec& spec,
                          std::span<const std::string_view> names) {
   bool is_elsewhere = false;
-  for (const std::string_view name : names) {
-    const bool is_asked = std::any_of(asked_.begin(), asked_.end(),
-                                      [&](const Asked& asked) { return asked.key.key == name; });
-    if (!keys_.knows(name) && !is_asked) {
-      const KeyRef key = asked_.emplace_back().key = place_->session->key(name);
-      is_elsewhere = is_elsewhere ||
-                     !lie_together(key, keys_.size() > 0 ? keys_.first_key() : asked_.front().key);
-    }
+  for (const std::string_view name : unknown_keys(names)) {
+    const KeyRef key = asked_.emplace_back().key = place_->session->key(name);
+    is_elsewhere = is_elsewhere ||
+                   !lie_together(key, keys_.size() > 0 ? keys_.draft().key(0) : asked_.front().key);
   }
   if (asked_.empty()) {
     return true;
   }
-  if (is_elsewhere) {
+  const bool are_too_many = keys_.size() + asked_.size() > Draft::kKeysMax;
+  if (are_too_many && !keys_before_.empty()) {
+    keys_before_.clear();  // it may not need those any more
+    place_->runner->finish();
+    begin(call);
+  } else if (is_elsewhere || are_too_many) {
     run_apart(call);
-  } else if (keys_.size() + asked_.size() > Draft::kKeysMax) {
-    asked_.clear();
-    give_up(kTooManyKeys);
-    go_on(call);
   } else if (session_.script_may_run(sequence_, /*uses_more_keys=*/true) || go_alone(call)) {
     command_ = &spec;
     read_keys(call);

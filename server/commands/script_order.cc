@@ -57,6 +57,11 @@ void ScriptRun::begin_in_turn(Call& call) {
   }
 }
 
+void ScriptRun::wait_turn(Call& call) {
+  wait_ = Wait::kTurn;
+  call.wait_turn();
+}
+
 void ScriptRun::let_other_workers_go() {
   if (!std::exchange(is_among_workers_, false)) {
     return;

@@ -17,6 +17,8 @@ using Pause = ScriptRunner::Pause;
 constexpr uint64_t kPatienceUs = 5'000'000;
 /// How long it may run on once the node stops, or its client has gone.
 constexpr uint64_t kFarewellUs = 1'000'000;
+/// To read more keys than these one by one takes longer than a turn.
+constexpr size_t kFewKeys = 64;
 constexpr std::string_view kKilled = "Script killed by user with SCRIPT KILL...";
 
 }  // namespace
@@ -179,17 +181,14 @@ void ScriptRun::begin(Call& call) {
   command_ = nullptr;
   if (!runs_apart_) {
     keys_.begin(began_ms_);
-    for (const std::string_view name : key_names_) {
-      const bool is_new = std::none_of(asked_.begin(), asked_.end(),
-                                       [&](const Asked& asked) { return asked.key.key == name; });
-      if (is_new) {
-        asked_.emplace_back().key = hub_.layout().client_key(database_, name);
-      }
+    const std::vector<std::string_view> before(keys_before_.begin(), keys_before_.end());
+    for (const std::string_view name : unknown_keys(before.empty() ? key_names_ : before)) {
+      asked_.emplace_back().key = hub_.layout().client_key(database_, name);
     }
   }
   if (asked_.size() > Draft::kKeysMax) {
-    fail(call, "ERR " + std::string(kTooManyKeys));
-    return;
+    return fail(call, "ERR a script can't name more than " + std::to_string(Draft::kKeysMax) +
+                          " keys of one partition");
   }
   if (asked_.empty()) {
     run_script(call);
@@ -234,7 +233,7 @@ void ScriptRun::keys_read(Call& call) {
   if (command_ == nullptr) {
     run_script(call);
   } else if (run_on_keys(call, *std::exchange(command_, nullptr))) {
-    go_on(call);
+    keys_.size() > kFewKeys && place_->runner->is_turn_over() ? wait_turn(call) : go_on(call);
   }
 }
 
@@ -293,18 +292,14 @@ void ScriptRun::go_on(Call& call) {
           return;
         }
         if (place_->runner->is_turn_over()) {
-          wait_ = Wait::kTurn;
-          call.wait_turn();
-          return;
+          return wait_turn(call);
         }
         break;
       case Pause::kAccess:
         check_access(call);
         break;
       case Pause::kTurn:
-        wait_ = Wait::kTurn;
-        call.wait_turn();
-        return;
+        return wait_turn(call);
       case Pause::kEnd:
         if (!place_->runner->is_loading()) {
           end_script(call);
@@ -392,6 +387,7 @@ void ScriptRun::end_script(Call& call) {
     return;
   }
   if (runs_apart_ || was_killed) {
+    hub_.stats().scripts_not_isolated += runs_apart_ ? 1 : 0;
     return reply(call);
   }
   run_sharers();
@@ -465,6 +461,9 @@ void ScriptRun::written(Call& call, Outcome& outcome) {
     fail(call, "TRYAGAIN others write the script's keys faster than it runs, nothing was applied");
   } else {
     reads_quorum_ = true;
+    if (keys_.size() > kFewKeys) {
+      remember_keys();
+    }
     claim_slot();
     begin_in_turn(call);
   }

@@ -52,9 +52,6 @@ class ScriptRun final : public Task, private RunningScript {
   void ring_figures_done(Call& call, RingFigures& figures) override;
 
  private:
-  static constexpr std::string_view kTooManyKeys =
-      "a script can't have more than 256 keys of one partition";
-
   enum class Wait : uint8_t {
     kLine,     // for the scripts before it that begin with the same key
     kAlone,    // for the commands before it on its connection
@@ -76,12 +73,15 @@ class ScriptRun final : public Task, private RunningScript {
   void kill() override;
 
   void begin(Call& call);
+  std::vector<std::string_view> unknown_keys(std::span<const std::string_view> names) const;
+  void remember_keys();
   void read_keys(Call& call);
   void keys_read(Call& call);
   void run_script(Call& call);
   bool start_runner(Call& call);
   bool end_load(Call& call);
   void go_on(Call& call);
+  void wait_turn(Call& call);
   bool follows_select(Call& call);
   bool carry_out(Call& call);
   const CommandSpec* check_command(Call& call);
@@ -183,6 +183,7 @@ class ScriptRun final : public Task, private RunningScript {
   ScriptKeys own_keys_;
   ScriptKeys& keys_;  // those, or the queue's
   std::vector<Asked> asked_;
+  std::vector<std::string> keys_before_;  // of a try that has lost, where they were many
   size_t missing_ = 0;
   bool is_asking_ = false;                // answers may come within the call that asks
   const CommandSpec* command_ = nullptr;  // that waits for its keys

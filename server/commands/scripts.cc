@@ -53,6 +53,20 @@ ScriptStore::Known find_script(Call& call, std::string_view sha) {
   return known;
 }
 
+/// Answers SCRIPT LOAD once the other nodes in reach have the script: a client's next connection
+/// may be to any of them.
+class AwaitOtherNodes final : public Task {
+ public:
+  explicit AwaitOtherNodes(std::string sha) : sha_(std::move(sha)) {}
+  void start(Call& call) override {
+    call.ask_service([](NodeService& service, ClientToken token) { service.poll(token, {}); });
+  }
+  void keys_done(Call& call, std::vector<std::string>&) override { call.reply().bulk(sha_); }
+
+ private:
+  const std::string sha_;
+};
+
 void run_script_load(Call& call) {
   const bool is_kept = call.hub().scripts().store().keeps(sha1_hex(call.arg(2)));
   const ScriptStore::Known script = know_script(call, call.arg(2), true);
@@ -61,6 +75,9 @@ void run_script_load(Call& call) {
   }
   if (!is_kept) {
     call.service().keep_script(script);
+    if (call.may_wait() && !call.session().transaction().running()) {
+      return call.start(std::make_unique<AwaitOtherNodes>(script->sha));
+    }
   }
   call.reply().bulk(script->sha);
 }

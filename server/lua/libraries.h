@@ -25,5 +25,7 @@ void wrap(lua_State* lua, const char* name, lua_CFunction wrapper);
 /// math.random and math.randomseed by the script's own numbers, in place of those in the table on
 /// top.
 void replace_random(lua_State* lua);
+/// The same for the functions of `string` that take a pattern; see Matcher.
+void replace_patterns(lua_State* lua);
 
 }  // namespace kindred

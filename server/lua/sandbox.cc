@@ -64,7 +64,7 @@ int walk_table(lua_State* lua) {
   return 3;
 }
 
-/// Lua's matcher calls itself for each part of a pattern that may repeat, and would leave its stack
+/// The matcher calls itself for each part of a pattern that may repeat, and would leave its stack
 /// in the end.
 int match_pattern(lua_State* lua) {
   constexpr std::string_view kRepeats = "*+-?";
@@ -83,6 +83,15 @@ int match_pattern(lua_State* lua) {
 int find_text(lua_State* lua) {
   const bool is_plain = lua_toboolean(lua, 4) != 0;
   return is_plain ? go_on(lua) : match_pattern(lua);
+}
+
+/// Lua's own would add nothing two billion times, and no bound on memory would stop it.
+int repeat_text(lua_State* lua) {
+  if (lua_type(lua, 1) == LUA_TSTRING && lua_objlen(lua, 1) == 0 && lua_isnumber(lua, 2) != 0) {
+    lua_settop(lua, 1);
+    return 1;
+  }
+  return go_on(lua);
 }
 
 int collect_garbage(lua_State* lua) {
@@ -315,6 +324,8 @@ void Sandbox::guard_functions(lua_State* lua) {
   lua_pop(lua, 1);
 
   lua_getfield(lua, -1, "string");
+  replace_patterns(lua);
+  wrap(lua, "rep", repeat_text);
   wrap(lua, "find", find_text);
   for (const char* name : {"gfind", "gmatch", "gsub", "match"}) {
     wrap(lua, name, match_pattern);

@@ -215,6 +215,7 @@ class Node final : public NodeControl,
   void save_scripts();
   std::string scripts_file() const;
   void take_script(std::string_view body);
+  bool takes_scripts(NodeId member) const;
   void tell_scripts(const Address& to);
   void ask_scripts(const Address& from);
 

@@ -291,6 +291,8 @@ void Node::alive_changed(NodeId member, bool is_up) {
   if (const auto address = peer_addresses_.find(member);
       !is_up && address != peer_addresses_.end()) {
     links_->drop_large(address->second);
+  } else if (address != peer_addresses_.end() && takes_scripts(member)) {
+    tell_scripts(address->second);  // some may have been loaded while it was away
   }
   for (const auto& worker : workers_) {
     if (worker->index() == 0) {
@@ -410,7 +412,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .proposals = (known & capability::kProposals) != 0,
                               .ceilings = (known & capability::kCeilings) != 0,
                               .many_keys = (known & capability::kManyKeys) != 0,
-                              .loans = (known & capability::kLoans) != 0});
+                              .loans = (known & capability::kLoans) != 0,
+                              .most_keys = (known & capability::kMostKeys) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from.peer_address);
       }

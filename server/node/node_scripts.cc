@@ -89,6 +89,12 @@ void Node::save_scripts() {
   });
 }
 
+bool Node::takes_scripts(NodeId member) const {
+  const auto known = capabilities_.find(member);
+  return member != self_ && known != capabilities_.end() &&
+         (known->second & capability::kScripts) != 0;
+}
+
 void Node::keep_script(const Script& script) {
   save_scripts();
   if (script.body.size() > kToldBytesMax) {
@@ -96,9 +102,7 @@ void Node::keep_script(const Script& script) {
   }
   const std::string frame = control_frame(origin(), KeepScript{script.body});
   for (const MemberStatus& status : shared_.member_statuses()) {
-    const auto known = capabilities_.find(status.id);
-    const bool takes = known != capabilities_.end() && (known->second & capability::kScripts) != 0;
-    if (status.id != self_ && status.up && takes) {
+    if (status.up && takes_scripts(status.id)) {
       send_frame(status.id, frame);
     }
   }

@@ -34,6 +34,7 @@ inline constexpr uint64_t kResumes = 32768;    // takes frames of kinds kPartsKe
 inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceilings
 inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
 inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the first owner
+inline constexpr uint64_t kMostKeys = 524288;  // runs transactions of more than 1,024 keys
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -41,7 +42,7 @@ inline constexpr uint64_t kCapabilities =
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
-    capability::kCeilings | capability::kManyKeys | capability::kLoans;
+    capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

@@ -55,6 +55,7 @@ void SessionStats::add(const SessionStats& other) {
   commands_processed += other.commands_processed;
   connections_received += other.connections_received;
   exec_not_isolated += other.exec_not_isolated;
+  scripts_not_isolated += other.scripts_not_isolated;
   evicted_clients += other.evicted_clients;
   reads += other.reads;
   writes += other.writes;

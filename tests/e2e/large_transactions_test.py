@@ -25,7 +25,7 @@ class LargeTransactionsTest(unittest.TestCase):
 
     def test_queues_beyond_the_bound_are_counted(self):
         self.start(1, {"request-timeout-ms": 10000})
-        for keys, counted in ((1, 0), (1024, 0), (1025, 1)):
+        for keys, counted in ((1, 0), (4096, 0), (4097, 1)):
             set_as_one(self.clients[0], {f"{{t}}{number}": keys for number in range(keys)})
             self.assertEqual(self.clients[0].info("stats")["exec_not_isolated"], counted)
 

@@ -463,6 +463,33 @@ class ScriptsTest(unittest.TestCase):
             list(pool.map(lambda client: [client.eval(script, 1, "chosen") for _ in range(100)], self.clients))
         self.assertEqual(redis.Redis(port=self.cluster.ports[0], db=2).get("chosen"), b"300")
 
+    def test_loaded_scripts_are_known_at_once_and_by_a_node_that_hung(self):
+        with Cluster(3, {"workers": 2, "storage-engine": "memory", "request-timeout-ms": 10000}) as cluster:
+            first, second, third = (redis.Redis(port=port) for port in cluster.ports)
+            for number in range(40):
+                self.assertEqual(second.evalsha(first.script_load(f"return {number}"), 0), number)
+            cluster.nodes[2].pause()
+            wait_until(lambda: first.info("kindred")["members_up"] == 2, 30, "the third node is taken for down")
+            digest = first.script_load("return 'meanwhile'")
+            cluster.nodes[2].resume()
+            wait_until(lambda: third.script_exists(digest) == [True], 30, "it knows the script")
+
+    def test_thousands_of_keys_that_a_script_makes_up(self):
+        script = """local turn = redis.call('INCR', KEYS[1])
+                    for i = 1, ARGV[1] do assert(redis.call('INCR', KEYS[1] .. i) == turn) end
+                    return turn"""
+
+        def not_isolated():
+            return sum(client.info("stats")["scripts_not_isolated"] for client in self.clients)
+
+        before, turns = not_isolated(), []
+        self.in_parallel(3, lambda client, _: turns.append(client.eval(script, 1, "{many}", 1000)))
+        self.assertEqual(sorted(turns), [1, 2, 3])
+        self.assertEqual(self.clients[0].eval(script, 1, "{most}", 4095), 1)
+        self.assertEqual(not_isolated(), before)
+        self.assertEqual(self.clients[0].eval(script, 1, "{too many}", 4096), 1)
+        self.assertEqual(not_isolated(), before + 1)
+
     def test_loaded_scripts_are_known_at_every_node(self):
         digest = self.clients[0].script_load("return 'loaded ' .. ARGV[1]")
 

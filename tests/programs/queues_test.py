@@ -91,6 +91,11 @@ class QueuesTest(ProgramCase):
     def test_bullmq_together(self):
         self.run_bullmq("bull", ("bull:*", 2))
 
+    def test_bullmq_with_a_backlog(self):
+        self.need_npm()
+        self.start_behind_proxy("{bull}")
+        self.assert_ends_well(self.start_app("bullmq_jobs.js", "backlog", "{bull}"))
+
     def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
         self.need_npm()
         self.start_behind_proxy("{bull}")

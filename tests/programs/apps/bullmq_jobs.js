@@ -1,4 +1,4 @@
-// BullMQ: bullmq_jobs.js work | produce | later PREFIX
+// BullMQ: bullmq_jobs.js work | produce | later | backlog PREFIX
 const assert = require("node:assert/strict");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { rounds, run, until } = require("./rounds");
@@ -32,6 +32,25 @@ const roles = {
         console.log(`${error.message}\nunsure ${number}`);
       }
     }
+  },
+
+  // One script makes up to 1,000 jobs due; others remove any number.
+  async backlog(options) {
+    const queue = new Queue("backlog", options);
+    const add = (count, opts) => queue.addBulk(Array.from({ length: count }, () => ({ name: "plain", data: {}, opts })));
+    for (const empty of [() => queue.drain(), () => queue.clean(0, 0, "wait"), () => queue.obliterate()]) {
+      for (const count of [300, 1100]) {
+        await add(count, { timestamp: Date.now() - 60000 });
+        await empty();
+        assert.equal(await queue.count(), 0);
+      }
+    }
+    await add(1100, { timestamp: Date.now() - 60000, delay: 1 });
+    const done = [];
+    const work = async (job) => void done.push(job.id);
+    for (let i = 0; i < 3; i++) new Worker("backlog", work, options).on("error", tell);
+    await until(async () => (await queue.getCompletedCount()) === 1100);
+    assert.equal(done.length, 1100);
   },
 
   async later(options) {

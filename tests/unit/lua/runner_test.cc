@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <lua.hpp>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -216,6 +218,59 @@ TEST_F(RunnerTest, RepliesAreBounded) {
 TEST_F(RunnerTest, NothingOfTheScriptRunsForItsError) {
   EXPECT_EQ(run("error(setmetatable({}, {__index = function() error('x') end}))").substr(0, 18),
             "-ERR unknown error");
+}
+
+TEST_F(RunnerTest, APatternThatTakesForEverPausesAndCanBeEnded) {
+  for (const std::string call : {"find(p)", "match(p)", "gmatch(p)()", "gsub(p, '')"}) {
+    const Script script = compiled("local p = ('a-'):rep(12) .. 'b' return ('a'):rep(200):" + call);
+    runner_->start(script, {}, {}, 1);
+    for (int turn = 0; turn < 3; ++turn) {
+      EXPECT_EQ(runner_->resume(), Pause::kTurn) << call;
+    }
+    runner_->abort("enough");
+    EXPECT_EQ(runner_->resume(), Pause::kEnd);
+    engine_.clean(*runner_);
+  }
+}
+
+TEST_F(RunnerTest, RandomPatternsDoWhatTheyDoInLuaItself) {
+  const std::string code = R"lua(
+    local function below(n) seed = seed * 16807 % 2147483647 return seed % n end
+    local function pick(t) return t[below(#t) + 1] end
+    local function join(t, most)
+      local s = '' for _ = 1, below(most + 1) do s = s .. pick(t) end return s
+    end
+    local letters = {'a', 'a', 'a', 'b', 'B', '1', ' ', '(', ')', '-', ']', '^', '%', '\0', '\200'}
+    local parts = {'a', 'a', 'b', '.', '.', '*', '*', '+', '-', '?', '(', ')', '()', '(.)', '(a*)',
+      '[', '[^', ']', '[a-b]', '[^%d ]', '[%]-]', '[b-\255]', '^', '$', '%', '%a', '%A', '%c', '%d',
+      '%l', '%p', '%s', '%u', '%W', '%x', '%z', '%g', '%0', '%1', '%2', '%b', '%b()', '%baa', '%f',
+      '%f[%w]', '%f[%z]', '\0'}
+    local replacements = {'', 'x', '%0%1', '<%2>', '%%', '%', 7, true, {a = 'A', b = false, B = {}, 5},
+      function(x, y) return y or x == 'a' and 1 end}
+    local told = {}
+    local function tell(...)
+      for i = 1, select('#', ...) do told[#told + 1] = tostring((select(i, ...))) end
+      told[#told + 1] = '\n'
+    end
+    for _ = 1, 100 do
+      local text, pattern = join(letters, 10), join(parts, 5)
+      tell(text, pattern)
+      tell(pcall(string.find, text, pattern, below(25) - 12, below(8) == 0))
+      tell(pcall(string.match, text, pattern))
+      tell(pcall(string.gsub, text, pattern, pick(replacements), below(2) == 0 and below(4) or nil))
+      local next_match = text:gmatch(pattern)
+      for _ = 1, 3 do tell(pcall(next_match)) end
+    end
+    return table.concat(told, '|'))lua";
+  const std::unique_ptr<lua_State, decltype(&lua_close)> lua(luaL_newstate(), lua_close);
+  luaL_openlibs(lua.get());
+  for (int seed = 1; seed <= 200; ++seed) {
+    const std::string seeded = "local seed = " + std::to_string(seed) + code;
+    ASSERT_EQ(luaL_dostring(lua.get(), seeded.c_str()), 0) << lua_tostring(lua.get(), -1);
+    const std::string told(lua_tostring(lua.get(), -1), lua_objlen(lua.get(), -1));
+    lua_settop(lua.get(), 0);
+    ASSERT_EQ(run(seeded), "$" + std::to_string(told.size()) + "\r\n" + told + "\r\n");
+  }
 }
 
 TEST_F(RunnerTest, OnlyPatternsCanBeTooComplex) {

@@ -449,7 +449,7 @@ TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
     queue += line("SET {t}" + std::to_string(i + 1) + " v");
   }
   receive(session_, queue + line("EXEC"));
-  EXPECT_NE(sent(session_).find("at most 1024 keys"), std::string::npos);
+  EXPECT_NE(sent(session_).find("at most 4096 keys"), std::string::npos);
 }
 
 }  // namespace
