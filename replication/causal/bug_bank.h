@@ -50,7 +50,7 @@
   X(borrower_told_early, "a borrower's copy is told its dot before the key is lent")              \
   X(borrower_never_told, "a borrower's copy counts for the look, and is told nothing")            \
   X(late_borrower_passed_over, "a first owner that waits no longer asks the third copy")          \
-  X(loan_never_ended, "a borrower that writes nothing does not say so")                           \
+  X(loan_never_ended, "a borrower does not say that its batch is over")                           \
   X(loan_refused_to_some, "what waits behind a refused loan stays, and overtakes it")             \
   X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")   \
   X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")     \

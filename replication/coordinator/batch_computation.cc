@@ -80,7 +80,8 @@ ComputedBatch compute_transaction(const BatchInput& input) {
       versions->add_key(key.ref, key.keyspace, *key.state);
     }
   }
-  TransactionResult result = run_program(program, inputs, time, input.limits, versions.get());
+  TransactionResult result =
+      run_program(program, inputs, time, input.limits, versions.get(), input.is_aside);
   ComputedBatch computed;
   if (names_versions) {
     computed.stamps_taken = versions->stamps_taken();

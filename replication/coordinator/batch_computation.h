@@ -30,6 +30,7 @@ struct BatchInput {
   ShardPorts* resolvers = nullptr;  // only resolve() is called
   /// A request that would copy a large string is left for a batch that is computed aside.
   bool leaves_large = false;
+  bool is_aside = false;  // see run_program()
 };
 
 struct ComputedBatch {

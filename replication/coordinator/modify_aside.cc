@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "replication/coordinator/modify_batches.h"
+#include "replication/types/transaction.h"
 
 namespace kindred {
 
@@ -38,6 +39,7 @@ class OwnedInput {
       request = &kept;
     }
     input_.leaves_large = false;
+    input_.is_aside = true;
   }
   OwnedInput(const OwnedInput&) = delete;
   OwnedInput& operator=(const OwnedInput&) = delete;
@@ -80,6 +82,23 @@ Value record_after(const BatchInput& input, size_t index, Mutation mutation,
   return is_made ? make_record(key.ref.hash, state) : Value();
 }
 
+/// It is to outlive what it was computed on.
+void own_values(Mutation& write) {
+  write.value.own();
+  for (Sibling& element : write.elements.left) {
+    element.value.own();
+  }
+  if (write.state != nullptr) {
+    write.state->own();
+  }
+}
+
+/// Whether a transaction was given up for its work, not for the size of what it brings.
+bool was_too_lengthy(const BatchInput& input, const Outcome& outcome) {
+  return outcome.code == OutcomeCode::kOk && !outcome.applied && outcome.has_value &&
+         input.requests.front()->value.size() <= TransactionProgram::kCopiedBytesMax;
+}
+
 }  // namespace
 
 struct ComputedAside {
@@ -106,6 +125,26 @@ struct ComputedAside {
   ComputedBatch computed;
   std::vector<Value> records;  // of each key
 };
+
+std::optional<ComputedBatch> ModifyBatches::compute_anywhere(Batch& batch, const BatchInput& input,
+                                                             Now now) {
+  const bool is_large = batch.lender != 0
+                            ? bytes_to_compute(input) >= kLargeValueBytes
+                            : input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin;
+  if (!is_large && !batch.is_lengthy) [[likely]] {
+    ComputedBatch computed = compute_on_loop(input);
+    batch.is_lengthy = batch.is_transaction && was_too_lengthy(input, computed.outcomes.front()) &&
+                       core_.large.runs_aside();
+    if (!batch.is_lengthy) [[likely]] {
+      return computed;
+    }
+  }
+  if (batch.lender != 0) {
+    give_up_loan(batch, now, LoanFailure::kTooLarge);  // the lender would not wait so long
+    return std::nullopt;
+  }
+  return compute_aside(batch, input, now);
+}
 
 std::optional<ComputedBatch> ModifyBatches::compute_aside(Batch& batch, const BatchInput& input,
                                                           Now now) {
@@ -148,11 +187,17 @@ std::optional<ComputedBatch> ModifyBatches::compute_aside(Batch& batch, const Ba
 void ModifyBatches::begin_aside(const Batch& batch, const BatchInput& input) {
   LargeRecordPorts::Aside work;
   work.key_hash = input.keys.front().ref.hash;
-  work.bytes = std::min<uint64_t>(bytes_to_compute(input), kRecordBytesMax);
-  work.compute = [aside = batch.aside,
+  work.bytes = std::clamp<uint64_t>(bytes_to_compute(input),
+                                    batch.is_lengthy ? TransactionProgram::kCopiedBytesMax : 0,
+                                    kRecordBytesMax);
+  work.compute = [aside = batch.aside, makes_records = !batch.is_lengthy,
                   owned = std::make_shared<const OwnedInput>(input)](const auto& make_record) {
     aside->computed = compute_batch(owned->get());
     for (Mutation& write : aside->computed.writes) {
+      if (!makes_records) {  // of a large collection only the change is written
+        own_values(write);
+        continue;
+      }
       const size_t index = aside->records.size();
       aside->records.push_back(record_after(owned->get(), index, write, make_record));
       if (aside->records.back().size() != 0) {

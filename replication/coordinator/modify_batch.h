@@ -75,11 +75,12 @@ struct ModifyBatch {
 
   std::shared_ptr<ComputedAside> aside;  // its first request, on a large string
   uint32_t aside_tries = 0;
+  bool is_lengthy = false;   // a transaction that was too much work for the loop
   bool is_released = false;  // its keys are the next batches'
 
   void reset() {
     aside_tries = 0;
-    is_released = false;
+    is_released = is_lengthy = false;
     phase = Phase::kLooking;
     keys.clear();
     requests.clear();

@@ -266,7 +266,7 @@ void ModifyBatches::give_back(Batch& batch, size_t from) {
 /// The next batches of its keys may begin.
 void ModifyBatches::release(Batch& batch, Now now) {
   batch.is_released = true;
-  if (batch.lender != 0 && batch.phase == Batch::Phase::kLooking) {
+  if (batch.lender != 0) {
     end_loan(batch, now);
   }
   for (const Batch::Key& one : batch.keys) {

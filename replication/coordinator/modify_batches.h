@@ -100,7 +100,6 @@ class ModifyBatches {
   void look_at_own(Batch& batch, Stamp above, Now now);
   void own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now);
   void tell_own(Batch& batch, Now now);
-  void await_answers(Batch& batch, Now now);
   void ask_enough(Batch& batch, Now now);
   void ask_nearest(Batch& batch, std::span<const NodeId> owners);
   bool ask_next(Batch& batch, std::span<const NodeId> owners);
@@ -113,6 +112,7 @@ class ModifyBatches {
 
   // modify_loan.cc
   void ask_lender(Batch& batch, const HeldKey& held, Now now);
+  void await_lender(Batch& batch, Now now);
   void on_lender_reply(Batch& batch, const LookReply& reply, Now now);
   void end_loan(Batch& batch, Now now);
   void give_up_loan(Batch& batch, Now now, LoanFailure why = LoanFailure::kRefused);
@@ -167,6 +167,7 @@ class ModifyBatches {
 
   // modify_aside.cc
   /// Nothing while that is under way, and where the batch has ended.
+  std::optional<ComputedBatch> compute_anywhere(Batch& batch, const BatchInput& input, Now now);
   std::optional<ComputedBatch> compute_aside(Batch& batch, const BatchInput& input, Now now);
   void begin_aside(const Batch& batch, const BatchInput& input);
 

@@ -203,6 +203,9 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
   if (batch->phase != Batch::Phase::kLooking) {
     return batch->refused.empty() ? void() : send_again(*batch, now);
   }
+  if (batch->lender != 0) {
+    return await_lender(*batch, now);
+  }
   for (const NodeId node : std::exchange(batch->refused, {})) {
     ask(*batch, node);
   }
@@ -213,9 +216,6 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
     if (one.status == Batch::Asked::Status::kWaiting) {
       core_.silent.add(one.node, now);
     }
-  }
-  if (batch->lender != 0) {
-    return batch->seen.size() == 0 ? give_up_loan(*batch, now, LoanFailure::kTooLate) : void();
   }
   // One more is asked in place of each that is silent.
   const uint16_t partition = batch->partition();

@@ -19,7 +19,21 @@ void ModifyBatches::ask_lender(Batch& batch, const HeldKey& held, Now now) {
   batch.keys.front().digest = held.digest();
   batch.asked.push_back({batch.lender, Batch::Asked::Status::kWaiting});
   ask(batch, batch.lender, LoanPart::kAsk);
-  await_answers(batch, now);
+  batch.asked_us = now.mono_us;
+  await_lender(batch, now);
+}
+
+/// For longer than for other peers: who passes over a first owner that is only slow outruns it.
+void ModifyBatches::await_lender(Batch& batch, Now now) {
+  if (batch.seen.size() != 0) {
+    return;  // it has answered
+  }
+  const uint64_t until_us = batch.asked_us + 3 * SilentPeers::kPatienceUs;
+  if (now.mono_us < until_us) {
+    return deadlines_.add(batch.id, until_us);
+  }
+  core_.silent.add(batch.lender, now);
+  give_up_loan(batch, now, LoanFailure::kTooLate);
 }
 
 /// The look reaches this copy only now, and has to pass what it would at any other.
@@ -47,7 +61,8 @@ void ModifyBatches::on_lender_reply(Batch& batch, const LookReply& reply, Now no
   go_on_looking(batch, now);
 }
 
-/// No write will come: neither copy lets others wait for it.
+/// Its write is answered, or none will come. The lender can't tell by itself: a write that it has
+/// stored is sent again if the epoch changes.
 void ModifyBatches::end_loan(Batch& batch, Now now) {
   if (batch.dot.is_zero() || KINDRED_BUG(loan_never_ended)) {
     return;

@@ -146,7 +146,7 @@ void ModifyBatches::tell_own(Batch& batch, Now now) {
     const ToldStamps::Told* before =
         batch.lender == 0 ? core_.told_stamps.find(one.key.hash()) : nullptr;
     if (before != nullptr && before->is_loan) {
-      if ((before->is_awaited || batch.borrower == 0) && !KINDRED_BUG(late_borrower_passed_over)) {
+      if ((before->is_lent() || batch.borrower == 0) && !KINDRED_BUG(late_borrower_passed_over)) {
         batch.borrower = before->by;
       }
     } else if (before != nullptr && before->by != core_.self && before->by != 0) [[unlikely]] {
@@ -274,10 +274,6 @@ void ModifyBatches::ask_enough(Batch& batch, Now now) {
            ask_next(batch, new_owners)) {
     }
   }
-  await_answers(batch, now);
-}
-
-void ModifyBatches::await_answers(Batch& batch, Now now) {
   batch.asked_us = now.mono_us;
   if (now.mono_us + SilentPeers::kPatienceUs < batch.deadline_us) {
     deadlines_.add(batch.id, now.mono_us + SilentPeers::kPatienceUs);

@@ -102,13 +102,7 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
   Requests run(requests.data(), requests.size());
   read_keys(batch, &run, held, {before.data(), before.size()}, states, now);
   const BatchInput input = input_of(batch, run, states, {before.data(), before.size()}, now);
-  if (batch.lender != 0 && bytes_to_compute(input) >= kLargeValueBytes) [[unlikely]] {
-    return give_up_loan(batch, now, LoanFailure::kTooLarge);  // the lender would not wait so long
-  }
-  std::optional<ComputedBatch> done =
-      input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin
-          ? compute_aside(batch, input, now)
-          : compute_on_loop(input);
+  std::optional<ComputedBatch> done = compute_anywhere(batch, input, now);
   if (!done) {
     return;
   }

@@ -23,10 +23,15 @@ class ToldStamps {
     uint16_t partition = 0;
     bool is_awaited = true;
     bool is_loan = false;  // this node has lent the key to `by`
+    bool is_given_back = false;
+
+    bool is_lent() const { return is_loan && !is_given_back; }
   };
   /// How long others' looks wait for the write that was told. It comes within a round trip; more
   /// would only delay them where the coordinator is gone.
   static constexpr uint64_t kPatienceUs = 20'000;
+  /// How long a lender waits for a borrower that says nothing.
+  static constexpr uint64_t kLoanUs = 50'000;
 
   /// `keys`: how many are remembered at most. Takes no memory before anything was told.
   explicit ToldStamps(size_t keys) : rows_(std::max<size_t>(keys / kPlacesInRow, 1)) {}
@@ -64,11 +69,16 @@ class ToldStamps {
       told_[place].is_awaited = false;
     }
   }
-  /// The write with that dot will be sent again: a loan for it begins anew.
+  /// The write with that dot has come, perhaps not for the last time: a loan for it begins anew.
   void renew_loan(uint64_t key_hash, const Dot& dot, uint64_t now_us) {
     const size_t place = place_of(key_hash);
     if (place != kNowhere && told_[place].is_loan && told_[place].dot == dot) {
       told_[place].at_us = now_us;
+    }
+  }
+  void end_loan(uint64_t key_hash) {
+    if (const size_t place = place_of(key_hash); place != kNowhere) {
+      told_[place].is_given_back = true;
     }
   }
   bool empty() const { return hashes_.empty(); }

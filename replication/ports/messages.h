@@ -117,7 +117,7 @@ struct LookedKey {
 enum class LoanPart : uint8_t {
   kNone = 0,
   kAsk,  // never waits for its turn: it is answered kOverloaded where the key is in use
-  kEnd,  // the write that was told will not come. Not answered
+  kEnd,  // the batch is over. Not answered
 };
 
 /// A quorum read that tells under which dot its keys are about to be written

@@ -158,7 +158,8 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
 }
 
 void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
-  if (!may_store(from, message, now)) {
+  core_.told_stamps.renew_loan(message.entries.front().key.hash, message.dot, now.mono_us);
+  if (!may_store(from, message)) {
     return;
   }
   const KeyRefs keys = keys_of(message.entries);
@@ -181,7 +182,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     }
     if (later_status != LoadStatus::kLoaded) {
       fail(kept.from, kept.message().id);
-    } else if (may_store(kept.from, kept.message(), later)) {
+    } else if (may_store(kept.from, kept.message())) {
       store(kept.from, kept.message(), of, held_then, later);
     }
     writes_.free(*waited);
@@ -275,13 +276,10 @@ ReplicateAck LookReplica::check(NodeId from, const LookedWrite& message) {
 }
 
 /// Says why not, else.
-bool LookReplica::may_store(NodeId from, const LookedWrite& message, Now now) {
+bool LookReplica::may_store(NodeId from, const LookedWrite& message) {
   const ReplicateAck ack = check(from, message);
   if (ack.status == AckStatus::kStored) {
     return true;
-  }
-  if (ack.status == AckStatus::kStale || ack.status == AckStatus::kBehind) {
-    core_.told_stamps.renew_loan(message.entries.front().key.hash, message.dot, now.mono_us);
   }
   acknowledge(from, ack);
   return false;

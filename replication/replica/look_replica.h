@@ -64,7 +64,7 @@ class LookReplica {
               Now now);
   void refuse(NodeId to, MessageId id, FetchStatus status);
   [[nodiscard]] ReplicateAck check(NodeId from, const LookedWrite& message);
-  [[nodiscard]] bool may_store(NodeId from, const LookedWrite& message, Now now);
+  [[nodiscard]] bool may_store(NodeId from, const LookedWrite& message);
   void recall(NodeId from, const Proposal& message, Now now);
   void store_agreed(const Proposals::Write& write, Now now);
   void store(NodeId from, const LookedWrite& message, KeyLoads::Keys keys, std::span<HeldKey> held,

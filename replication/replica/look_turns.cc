@@ -14,6 +14,9 @@ uint64_t LookTurns::taken_until(KeyLoads::Keys keys, NodeId by, Now now) const {
     if (told != nullptr && told->is_awaited && told->by != by && !KINDRED_BUG(look_does_not_wait)) {
       until_us = std::max(until_us, told->at_us + ToldStamps::kPatienceUs);
     }
+    if (told != nullptr && told->is_lent() && by == core_.self) {
+      until_us = std::max(until_us, told->at_us + ToldStamps::kLoanUs);
+    }
   }
   return until_us > now.mono_us ? until_us : 0;
 }
@@ -63,7 +66,7 @@ bool LookTurns::may_lend(const KeyRef& key, NodeId to) const {
     return false;  // another owner serves its keys
   }
   const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
-  const bool is_taken = told != nullptr && told->is_awaited && told->by != to;
+  const bool is_taken = told != nullptr && (told->is_awaited || told->is_lent()) && told->by != to;
   if (is_taken && !(told->is_loan && KINDRED_BUG(key_lent_twice))) {
     return false;
   }
@@ -73,14 +76,14 @@ bool LookTurns::may_lend(const KeyRef& key, NodeId to) const {
 bool LookTurns::is_lent(KeyLoads::Keys keys, Now now) const {
   return std::ranges::any_of(keys, [&](const KeyRef& key) {
     const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
-    return told != nullptr && told->is_loan && told->is_awaited &&
-           now.mono_us < told->at_us + ToldStamps::kPatienceUs;
+    return told != nullptr && told->is_lent() && now.mono_us < told->at_us + ToldStamps::kLoanUs;
   });
 }
 
 void LookTurns::end_loan(const KeyRef& key, NodeId from, const Dot& dot, Now now) {
   const ToldStamps::Told* told = core_.told_stamps.find(key.hash);
   if (told != nullptr && told->by == from && told->dot <= dot) {
+    core_.told_stamps.end_loan(key.hash);
     wrote(key, dot, now);
   }
 }

@@ -33,9 +33,9 @@ class LookTurns {
   void set_own_use(std::function<bool(uint64_t)> is_served) { is_served_ = std::move(is_served); }
   /// Whether this node, the first owner, lets `to` serve the key for a batch: nobody else wants it.
   bool may_lend(const KeyRef& key, NodeId to) const;
-  /// Whether a borrower's write of one of them is still waited for.
+  /// Whether the borrower of one of them is still waited for.
   bool is_lent(KeyLoads::Keys keys, Now now) const;
-  /// `from` will not write under this dot, nor a lower one.
+  /// `from` is done with this dot, and with lower ones.
   void end_loan(const KeyRef& key, NodeId from, const Dot& dot, Now now);
 
   void tick(Now now);

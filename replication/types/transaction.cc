@@ -132,8 +132,8 @@ bool take_outcome(Taker& taker, Outcome* outcome) {
 class ProgramRun {
  public:
   ProgramRun(std::span<const TransactionInput> inputs, const MutationTime& time,
-             const MutationLimits& limits, VersionActions* versions)
-      : limits_(limits), versions_(versions) {
+             const MutationLimits& limits, VersionActions* versions, bool is_aside)
+      : limits_(limits), versions_(versions), is_aside_(is_aside) {
     for (const TransactionInput& input : inputs) {
       workspaces_.emplace_back(*input.state, input.old, time, input.ttl_ms, Sight::kQuorum,
                                input.beside);
@@ -165,7 +165,9 @@ class ProgramRun {
       }
       put_outcome(&outcomes_, outcome);
       key.has_siblings = key.has_siblings && keeps_siblings(action.operation, outcome);
-      copied_ += copied_bytes(action, workspaces_[action.key]);
+      constexpr size_t kTimesAside = 32;  // about two seconds
+      const bool is_cheaper = is_aside_ && action.operation.modification == Modification::kElements;
+      copied_ += copied_bytes(action, workspaces_[action.key]) / (is_cheaper ? kTimesAside : 1);
     }
     // Each value may be told once. What is told beyond that counts as copied.
     value_bytes_ += action.operation.value.size();
@@ -219,6 +221,7 @@ class ProgramRun {
 
   const MutationLimits& limits_;
   VersionActions* versions_;
+  const bool is_aside_;
   std::vector<Workspace> workspaces_;
   std::vector<Key> keys_;
   ActionRunner runner_{workspaces_, limits_};
@@ -334,7 +337,8 @@ bool decode_action_outcomes(std::string_view bytes, std::vector<Outcome>* outcom
 
 TransactionResult run_program(const TransactionProgram& program,
                               std::span<const TransactionInput> inputs, const MutationTime& time,
-                              const MutationLimits& limits, VersionActions* versions) {
+                              const MutationLimits& limits, VersionActions* versions,
+                              bool is_aside) {
   TransactionResult result;
   result.writes.resize(program.keys.size());
   for (size_t i = 0; i < program.keys.size(); ++i) {
@@ -343,7 +347,7 @@ TransactionResult run_program(const TransactionProgram& program,
       return result;
     }
   }
-  ProgramRun run(inputs, time, limits, versions);
+  ProgramRun run(inputs, time, limits, versions, is_aside);
   for (const TransactionProgram::Action& action : program.actions) {
     if (!run.run(action, &result.outcome)) {
       return result;

@@ -91,11 +91,13 @@ struct TransactionResult {
       writes;                 // of each key: what the actions leave, over everything that was read
   uint64_t end_moved_ms = 0;  // as Workspace tells; the earliest
 };
-/// `versions`: needed where an action is_of_versions().
+/// `versions`: needed where an action is_of_versions(). `is_aside`: no loop waits for it, so it may
+/// go through its collections much more often.
 [[nodiscard]] TransactionResult run_program(const TransactionProgram& program,
                                             std::span<const TransactionInput> inputs,
                                             const MutationTime& time, const MutationLimits& limits,
-                                            VersionActions* versions = nullptr);
+                                            VersionActions* versions = nullptr,
+                                            bool is_aside = false);
 
 /// Computes a kTransaction on one key, whose outcome is the program's.
 [[nodiscard]] Mutation mutate_transaction(const Operation& operation, const State& state,

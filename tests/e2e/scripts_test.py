@@ -474,6 +474,13 @@ class ScriptsTest(unittest.TestCase):
             cluster.nodes[2].resume()
             wait_until(lambda: third.script_exists(digest) == [True], 30, "it knows the script")
 
+    def test_a_thousand_changes_of_a_long_list(self):
+        for number, client in enumerate(self.clients):
+            key = f"{{long}}{number}"
+            client.rpush(key, *range(3000))
+            client.eval("for i = 3000, 3999 do redis.call('RPUSH', KEYS[1], i) end", 1, key)
+            self.assertEqual(list(map(int, self.clients[0].lrange(key, 0, -1))), list(range(4000)))
+
     def test_thousands_of_keys_that_a_script_makes_up(self):
         script = """local turn = redis.call('INCR', KEYS[1])
                     for i = 1, ARGV[1] do assert(redis.call('INCR', KEYS[1] .. i) == turn) end

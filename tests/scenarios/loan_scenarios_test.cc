@@ -189,7 +189,7 @@ TEST_F(Loans, ABorrowerThatIsLateGetsItsWriteThrough) {
   const ClientToken late = increment(3);
   deliver(3, 1);
   const ClientToken next = increment(1);
-  pass_ms(30, /*hanging=*/3);
+  pass_ms(60, /*hanging=*/3);
   deliver_all(/*hanging=*/3);
   deliver_all();
   EXPECT_EQ(answer(late), 1);
@@ -200,7 +200,7 @@ TEST_F(Loans, ABorrowerThatHangsIsPassedOver) {
   const ClientToken late = increment(3);
   deliver(3, 1);
   const ClientToken next = increment(2);
-  for (int tick = 0; tick < 20; ++tick) {
+  for (int tick = 0; tick < 30; ++tick) {
     deliver_all(/*hanging=*/3);
     pass_ms(5, /*hanging=*/3);
   }
@@ -209,9 +209,25 @@ TEST_F(Loans, ABorrowerThatHangsIsPassedOver) {
   EXPECT_EQ(answer(late), kError);
 }
 
+TEST_F(Loans, OneLastsWhileItsWriteIsSentAgainUnderANewEpoch) {
+  const ClientToken borrowed = increment(2);
+  deliver(2, 1);
+  deliver(1, 2);
+  deliver(2, 1);
+  world.document.epochs.assign(exchange_test::kPartitions, ++world.document.epoch);
+  world.install(1);
+  pass_ms(1);
+  const ClientToken next = increment(3);
+  deliver(3, 1);
+  deliver(1, 3);
+  deliver_all();
+  EXPECT_EQ(answer(borrowed), 1);
+  EXPECT_EQ(answer(next), 2);
+}
+
 TEST_F(Loans, ALenderThatHangsFailsNoRequest) {
   const ClientToken token = increment(3);
-  for (int tick = 0; tick < 30; ++tick) {
+  for (int tick = 0; tick < 50; ++tick) {
     pass_ms(5, /*hanging=*/1);
     deliver_all(/*hanging=*/1);
   }
@@ -250,10 +266,10 @@ TEST_F(Loans, AnOwnerWithAFullDiskLendsNothing) {
 TEST_F(Loans, AnOwnerThatIsAlwaysLateIsAskedEverMoreSeldom) {
   for (uint64_t second = 0; second < 60; ++second) {
     const ClientToken token = increment(3, second);
-    pass_ms(80);
+    pass_ms(200);
     deliver_all();
     EXPECT_EQ(answer(token), 1);
-    pass_ms(920);
+    pass_ms(800);
   }
   EXPECT_EQ(shard(3).metrics().key_loans_failed, 4U);
 }
