@@ -118,7 +118,10 @@ void KeyCarrier::go_on(const std::function<void(const std::string& key, bool ok)
     const std::string key = std::move(carry.key);
     carries_.erase(token);
     end(key, ok);
-    ended(key, ok);
+    // An owner says so once the regrouping is over there. Who waits goes on with the next document.
+    if (outcome.code != OutcomeCode::kOverloaded) {
+      ended(key, ok);
+    }
   }
 }
 

@@ -444,11 +444,11 @@ TEST_F(WatchTest, WhatTheUserMayNotRunIsNoPartOfIt) {
 
 TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
   watch("WATCH {t}0");
-  std::string queue = line("MULTI");
+  std::string command = "MSET";
   for (size_t i = 0; i < TransactionProgram::kKeysMax; ++i) {
-    queue += line("SET {t}" + std::to_string(i + 1) + " v");
+    command += " {t}" + std::to_string(i + 1) + " v";
   }
-  receive(session_, queue + line("EXEC"));
+  receive(session_, line("MULTI") + line(command) + line("EXEC"));
   EXPECT_NE(sent(session_).find("at most 4096 keys"), std::string::npos);
 }
 
