@@ -119,6 +119,7 @@ char* store_body(char* to, const Fetch& message) {
   to = store_varint(to, message.epoch);
   to = store_le(to, static_cast<uint8_t>((message.full_state ? fetch_flag::kFullState : 0) |
                                          (message.from_hints ? fetch_flag::kFromHints : 0) |
+                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0) |
                                          (message.ended_ms != 0 ? fetch_flag::kTellsEnd : 0)));
   if (message.ended_ms != 0) {
     to = store_le(to, message.ended_ms);
@@ -490,6 +491,40 @@ char* store_body(char* to, const KeyDigestsReply& message) {
   return to;
 }
 
+constexpr MessageKind kind_of(const DifferenceFetch&) {
+  return MessageKind::kDifferenceFetch;
+}
+size_t variable_bytes(const DifferenceFetch& message) {
+  return message.key.key.size() + message.known.size() + message.question.size();
+}
+char* store_body(char* to, const DifferenceFetch& message) {
+  to = store_le(to, message.id);
+  to = store_varint(to, message.epoch);
+  to = store_enum(to, message.part);
+  to = store_le(to, message.page);
+  to = store_varint(to, message.dead_up_to);
+  to = store_sized(to, message.key.key);
+  to = store_sized(to, message.known);
+  return store_bytes(to, message.question);
+}
+
+constexpr MessageKind kind_of(const DifferenceReply&) {
+  return MessageKind::kDifferenceReply;
+}
+size_t variable_bytes(const DifferenceReply& message) {
+  return message.verdicts.size() + message.record.size();
+}
+char* store_body(char* to, const DifferenceReply& message) {
+  to = store_le(to, message.id);
+  to = store_rounds(to, message.rounds);
+  to = store_enum(to, message.status);
+  to = store_le(to, message.page);
+  to = store_le(to, message.type);
+  to = store_le(to, message.digest);
+  to = store_sized(to, message.verdicts);
+  return store_load(to, message.record);
+}
+
 constexpr MessageKind kind_of(const RoundCall&) {
   return MessageKind::kRoundCall;
 }
@@ -536,40 +571,6 @@ char* store_body(char* to, const RoundReply& message) {
 }
 
 }  // namespace
-
-bool can_be_sent(const Message& message) {
-  if (const auto* reply = std::get_if<FetchRangeReply>(&message)) {
-    return reply->entries.size() <= kRangeEntriesMax;
-  }
-  if (const auto* fetch = std::get_if<TreeFetch>(&message)) {
-    return fetch->nodes.size() <= kTreeNodesMax;
-  }
-  if (const auto* reply = std::get_if<TreeReply>(&message)) {
-    return reply->hashes.size() <= kTreeNodesMax;
-  }
-  if (const auto* reply = std::get_if<KeyDigestsReply>(&message)) {
-    return reply->entries.size() <= kKeyDigestsMax;
-  }
-  if (const auto* call = std::get_if<RoundCall>(&message)) {
-    return call->items.size() <= kReapItemsMax && call->in_use.size() <= kRoundActorsMax;
-  }
-  if (const auto* reply = std::get_if<RoundReply>(&message)) {
-    return reply->agreed.size() <= kReapItemsMax;
-  }
-  if (const auto* look = std::get_if<Look>(&message)) {
-    return look->keys.size() <= kLookedKeysMax;
-  }
-  if (const auto* write = std::get_if<LookedWrite>(&message)) {
-    return write->entries.size() <= kLookedKeysMax;
-  }
-  if (const auto* proposal = std::get_if<Proposal>(&message)) {
-    return proposal->entries.size() <= kLookedKeysMax && proposal->voters.size() <= kVotersMax;
-  }
-  if (const auto* reply = std::get_if<PassOnReply>(&message)) {
-    return reply->outcome == nullptr || reply->outcome->replicas.size() <= kReplicaReportsMax;
-  }
-  return true;
-}
 
 size_t message_bytes_max(const Message& message) {
   return kMessageHeaderBytes + kFixedBytesMax +

@@ -34,6 +34,8 @@ enum class MessageKind : uint8_t {
   kAgreedWrite = 29,  // a LookedWrite
   kLoanAsk = 30,      // Looks, by their LoanPart
   kLoanEnd = 31,
+  kDifferenceFetch = 32,
+  kDifferenceReply = 33,
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;
@@ -59,7 +61,8 @@ namespace fetch_flag {
 inline constexpr uint8_t kFullState = 1;
 inline constexpr uint8_t kFromHints = 2;
 inline constexpr uint8_t kTellsEnd = 4;
-inline constexpr uint8_t kAll = kFullState | kFromHints | kTellsEnd;
+inline constexpr uint8_t kUnlessLarge = 16;
+inline constexpr uint8_t kAll = kFullState | kFromHints | kTellsEnd | kUnlessLarge;
 }  // namespace fetch_flag
 
 /// Bits of the flag byte of an outcome, and of a replica's report in it.

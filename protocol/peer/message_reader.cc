@@ -3,10 +3,10 @@
 #include <algorithm>
 
 #include "protocol/peer/message_bytes.h"
+#include "protocol/peer/message_fields.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/key.h"
 #include "protocol/record/state_bytes.h"
-#include "replication/entropy/tree.h"
 #include "replication/ring/slot.h"
 
 namespace kindred {
@@ -16,34 +16,6 @@ namespace {
 // Contexts between nodes are as long as they are: limits bind clients only. The input bounds them.
 constexpr size_t kNoLimit = SIZE_MAX;
 constexpr size_t kRetainedEntries = 4096;
-
-// Values outside an enumeration's range are malformed: a switch over it may rely on that.
-template <typename Enum>
-Enum read_enum(ByteReader& reader, Enum first, Enum last) {
-  const uint8_t value = reader.u8();
-  if (value < static_cast<uint8_t>(first) || value > static_cast<uint8_t>(last)) {
-    reader.fail();
-    return first;
-  }
-  return static_cast<Enum>(value);
-}
-
-Durability read_durability(ByteReader& reader) {
-  return read_enum(reader, Durability::kMemory, Durability::kSynced);
-}
-FetchStatus read_fetch_status(ByteReader& reader) {
-  return read_enum(reader, FetchStatus::kOk, FetchStatus::kNoHint);
-}
-
-Rounds read_rounds(ByteReader& reader) {
-  const Round committed = reader.varint();
-  const Round above = reader.varint();
-  if (above > ~committed) {
-    reader.fail();
-    return {};
-  }
-  return {committed, committed + above};
-}
 
 uint8_t read_flags(ByteReader& reader, uint8_t all) {
   const uint8_t flags = reader.u8();
@@ -143,6 +115,10 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
       return read_key_digests_fetch(body);
     case MessageKind::kKeyDigestsReply:
       return read_key_digests_reply(body);
+    case MessageKind::kDifferenceFetch:
+      return read_difference_fetch(body);
+    case MessageKind::kDifferenceReply:
+      return read_difference_reply(body);
     case MessageKind::kRoundCall:
       return read_round_call(body);
     case MessageKind::kRoundReply:
@@ -212,6 +188,7 @@ bool MessageReader::read_fetch(ByteReader& body) {
   const uint8_t flags = read_flags(body, fetch_flag::kAll);
   message.full_state = (flags & fetch_flag::kFullState) != 0;
   message.from_hints = (flags & fetch_flag::kFromHints) != 0;
+  message.unless_large = (flags & fetch_flag::kUnlessLarge) != 0;
   message.ended_ms = (flags & fetch_flag::kTellsEnd) != 0 ? body.u64() : 0;
   message.key = key_of(body.rest());
   return body.complete();
@@ -358,77 +335,6 @@ std::span<const RangeEntry> MessageReader::read_entries(ByteReader& body, size_t
     entries_.push_back({key_of(key), body.sized()});
   }
   return entries_;
-}
-
-bool MessageReader::read_tree_fetch(ByteReader& body) {
-  auto& message = message_.emplace<TreeFetch>();
-  message.id = body.u64();
-  message.epoch = body.varint();
-  message.partition = body.u16();
-  message.flush_stamp = body.u64();
-  message.level = body.u8();
-  nodes_.clear();
-  const size_t node_count = body.count(/*element_bytes_min=*/1, kTreeNodesMax);
-  if (message.level > MerkleTree::kLevelMax) {
-    return false;
-  }
-  const uint64_t end = uint64_t{1} << message.level;
-  uint64_t next = 0;
-  for (size_t i = 0; i < node_count && body.ok(); ++i) {
-    const uint64_t skipped = body.varint();
-    if (skipped >= end - next) {
-      return false;
-    }
-    nodes_.push_back(static_cast<uint32_t>(next + skipped));
-    next += skipped + 1;
-  }
-  message.nodes = nodes_;
-  return body.complete() && is_partition(message.partition);
-}
-
-bool MessageReader::read_tree_reply(ByteReader& body) {
-  auto& message = message_.emplace<TreeReply>();
-  message.id = body.u64();
-  message.status = read_fetch_status(body);
-  message.leaf_level = body.u8();
-  message.keys = body.varint();
-  hashes_.resize(body.count(sizeof(uint64_t), kTreeNodesMax));
-  for (uint64_t& hash : hashes_) {
-    hash = body.u64();
-  }
-  message.hashes = hashes_;
-  return body.complete() && message.leaf_level <= MerkleTree::kLevelMax;
-}
-
-bool MessageReader::read_key_digests_fetch(ByteReader& body) {
-  auto& message = message_.emplace<KeyDigestsFetch>();
-  message.id = body.u64();
-  message.epoch = body.varint();
-  message.partition = body.u16();
-  message.flush_stamp = body.u64();
-  message.from_slot = body.u16();
-  message.from_hash = body.u64();
-  message.last_slot = body.u16();
-  message.last_hash = body.u64();
-  message.entries_max = body.u32();
-  message.after_key = body.rest();
-  return body.complete() && is_partition(message.partition) && message.from_slot < kSlotCount &&
-         message.last_slot < kSlotCount;
-}
-
-bool MessageReader::read_key_digests_reply(ByteReader& body) {
-  auto& message = message_.emplace<KeyDigestsReply>();
-  message.id = body.u64();
-  message.status = read_fetch_status(body);
-  message.done = body.boolean();
-  digests_.clear();
-  const size_t entry_count = body.count(/*element_bytes_min=*/9, kKeyDigestsMax);
-  for (size_t i = 0; i < entry_count && body.ok(); ++i) {
-    const std::string_view key = body.sized();
-    digests_.push_back({key_of(key), body.u64()});
-  }
-  message.entries = digests_;
-  return body.complete();
 }
 
 bool MessageReader::read_round_call(ByteReader& body) {

@@ -58,6 +58,8 @@ class MessageReader {
   bool read_looked_write(ByteReader& body, LookedWrite& message);
   bool read_proposal(ByteReader& body);
   bool read_votes(ByteReader& body);
+  bool read_difference_fetch(ByteReader& body);
+  bool read_difference_reply(ByteReader& body);
   bool read_await(ByteReader& body);
   [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body, size_t count_max);
   bool read_outcome(ByteReader& body);

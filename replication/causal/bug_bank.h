@@ -171,6 +171,15 @@
   X(script_steps_unchecked, "a script's writes are made where they come to something else")       \
   X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")     \
   X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")   \
+  X(large_replaced_unseen, "a DEL takes all of a large collection, also what it did not see")     \
+  X(difference_keeps_removed, "a catch-up keeps elements that the other copy has removed")        \
+  X(difference_drops_unseen, "a catch-up drops elements that the other copy has not met")         \
+  X(difference_of_two_moments, "the pages of a catch-up are of different snapshots")              \
+  X(catch_up_hides_writes, "a catch-up replaces what its copy took in meanwhile")                 \
+  X(catch_up_joined_late, "a request goes by a catch-up that began before it")                    \
+  X(catch_up_outlives_flush, "a catch-up brings back what was flushed meanwhile")                 \
+  X(large_look_not_caught_up, "a look counts a large copy that differs without taking it in")     \
+  X(large_key_not_watched, "a script writes though a large collection that it read has changed")  \
   X(woken_clients_race, "of clients that are woken at once the quickest is served first")         \
   X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")        \
   X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                    \

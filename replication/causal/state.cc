@@ -153,18 +153,20 @@ State merge(const State& a, const State& b) {
   return result;
 }
 
-namespace {
-
-[[gnu::noinline]] bool includes_versions(const State& held, const State& incoming) {
-  for (const CausalContext::Entry& entry : incoming.context.vector()) {
-    if (held.context.stamp_of(entry.actor) < entry.stamp) {
+bool includes_context(const CausalContext& held, const CausalContext& incoming) {
+  for (const CausalContext::Entry& entry : incoming.vector()) {
+    if (held.stamp_of(entry.actor) < entry.stamp) {
       return false;
     }
   }
-  for (const Dot& dot : incoming.context.dots()) {
-    if (!held.context.covers(dot)) {
-      return false;
-    }
+  return std::ranges::all_of(incoming.dots(), [&held](const Dot& dot) { return held.covers(dot); });
+}
+
+namespace {
+
+[[gnu::noinline, gnu::flatten]] bool includes_versions(const State& held, const State& incoming) {
+  if (!includes_context(held.context, incoming.context)) {
+    return false;
   }
   // A sibling that the other side knows of and no longer has must go.
   return std::all_of(held.siblings.begin(), held.siblings.end(), [&](const Sibling& sibling) {

@@ -132,6 +132,8 @@ class Lifetimes {
 
 /// True where merge(held, incoming) == held, found without building the merge.
 [[nodiscard]] bool includes(const State& held, const State& incoming);
+/// Whether `held` knows of all events that `incoming` knows of.
+[[nodiscard]] bool includes_context(const CausalContext& held, const CausalContext& incoming);
 
 /// A 64-bit stand-in for (context, floor, dots): equal states have equal digests.
 using Digest = uint64_t;
@@ -143,6 +145,9 @@ inline constexpr size_t kManyElements = 256;
 [[nodiscard]] uint64_t digest_of(const Dot& dot);
 [[nodiscard]] Digest digest_of_many(const CausalContext& context, const Dot& floor,
                                     uint64_t sum_of_dots);
+
+/// From so many siblings on, reading all of them takes longer than a request may wait.
+inline constexpr size_t kHugeElements = 65'536;
 
 /// What a tombstone that all copies agree on needs no more: entries and single dots of actors that
 /// are neither in use nor of a sibling. `in_use` is sorted. True if there was any.

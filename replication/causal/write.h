@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string_view>
+#include <vector>
 
 #include "replication/causal/state.h"
 
@@ -61,6 +62,8 @@ struct ElementsWrite {
   bool is_end_sure = false;
   /// Where a part of the key was read: the rest goes, too.
   bool drops_beside = false;
+  /// Of that rest, those that were read after all; in any order. They stay only if `left` has them.
+  std::vector<Dot> read_beside;
 };
 
 /// How many stamps below its dot, that one included, such a write takes: each new element has one.

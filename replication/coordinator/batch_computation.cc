@@ -75,7 +75,7 @@ ComputedBatch compute_transaction(const BatchInput& input) {
   for (const BatchInput::Key& key : input.keys) {
     seen.emplace_back(*key.state, key.keyspace, key.ref, time.now_ms, *input.resolvers);
     inputs.push_back({key.state, seen.back().shown_or_expired(*key.state), ttl_ms_of(key),
-                      key.beside, seen.back().is_open() ? seen.back().living() : 0});
+                      key.beside, seen.back().is_open() ? seen.back().living() : 0, key.large});
     if (names_versions) {
       versions->add_key(key.ref, key.keyspace, *key.state);
     }

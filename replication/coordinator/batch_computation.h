@@ -20,6 +20,7 @@ struct BatchInput {
     const Keyspace* keyspace = nullptr;
     const State* state = nullptr;  // of a large collection the part that the requests need
     Beside beside;
+    const Collection* large = nullptr;  // see TransactionInput
   };
   boost::container::small_vector<Key, 1> keys;
   boost::container::small_vector<const Operation*, 4> requests;  // one, if it is a transaction

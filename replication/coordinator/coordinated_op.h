@@ -80,7 +80,8 @@ struct ReadState {
     Status status = Status::kWaiting;
     bool full_state = false;
     bool is_fallback = false;
-    bool is_empty = false;  // a fallback without a hint
+    bool is_catching_up = false;  // it has answered, and differs in a large collection
+    bool is_empty = false;        // a fallback without a hint
     Digest digest = 0;
   };
 
@@ -98,8 +99,10 @@ struct ReadState {
   /// others hold the same.
   std::unique_ptr<Outcome> answer;
   bool wants_full_states = false;  // they did not: their states are merged
-  uint64_t passed_on_ms = 0;       // by the clock of the node that passed it on; 0: none did
-  uint64_t ended_ms = 0;           // Fetch::ended_ms
+  /// Owners whose states this node's copy has taken in since the read came. They count unasked.
+  std::vector<NodeId> caught_up;
+  uint64_t passed_on_ms = 0;  // by the clock of the node that passed it on; 0: none did
+  uint64_t ended_ms = 0;      // Fetch::ended_ms
 
   void forget_answers() {
     answer.reset();
@@ -263,6 +266,7 @@ struct CoordinatedOp {
     batch = nullptr;
     forget_answers();
     read.wants_full_states = false;
+    read.caught_up.clear();
     read.passed_on_ms = read.ended_ms = 0;
     write.dot = Dot{};
     write.highest = Dot{};

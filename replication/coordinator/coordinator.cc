@@ -56,17 +56,18 @@ void count_owners_alone(CoordinatedOp& op) {
 }  // namespace
 
 Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
-                         Proposals& proposals)
+                         Proposals& proposals, CatchUps& catch_ups)
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
       placing_(core, requests_, *this),
       own_(core, requests_, loads),
       repairs_(core, replica),
-      reads_(core, {requests_, placing_, quorums_, own_, repairs_, *this}),
+      reads_(core, {requests_, placing_, quorums_, own_, repairs_, catch_ups, *this}),
       writes_(core, {requests_, placing_, quorums_, own_, replica}),
       cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}),
-      batches_(core, {requests_, placing_, loads, turns, proposals, replica, repairs_}) {}
+      batches_(core, {requests_, placing_, loads, turns, proposals, replica, repairs_, catch_ups}) {
+}
 
 [[gnu::noinline]] void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
                                            uint8_t seen) {

@@ -23,7 +23,7 @@ namespace kindred {
 class Coordinator : private RequestRunner {
  public:
   Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
-              Proposals& proposals);
+              Proposals& proposals, CatchUps& catch_ups);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 

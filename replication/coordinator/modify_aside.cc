@@ -27,6 +27,9 @@ class OwnedInput {
       keys_[i].state = *key.state;
       keys_[i].state.own();
       key.state = &keys_[i].state;
+      if (key.large != nullptr) {
+        key.large = &keys_[i].large.emplace(*key.large);
+      }
       if (key.keyspace != nullptr) {
         key.keyspace = &keys_[i].keyspace.emplace(*key.keyspace);
       }
@@ -50,6 +53,7 @@ class OwnedInput {
   struct Key {
     KeyHolder key;
     State state;
+    std::optional<Collection> large;
     std::optional<Keyspace> keyspace;
   };
 
@@ -107,7 +111,7 @@ struct ComputedAside {
     Premises(const ModifyBatch& batch, const BatchInput& input)
         : requests(batch.requests.begin(), batch.requests.end()), dot(batch.dot) {
       for (const BatchInput::Key& key : input.keys) {
-        digests.push_back(digest(*key.state));
+        digests.push_back(key.large != nullptr ? key.large->digest() : digest(*key.state));
       }
     }
     friend bool operator==(const Premises&, const Premises&) = default;

@@ -40,6 +40,7 @@ struct ModifyBatch {
     enum class Status : uint8_t { kWaiting, kDone };
     NodeId node = 0;
     Status status = Status::kWaiting;
+    uint32_t catch_ups = 0;  // it has answered, and counts once so many have ended
   };
 
   uint64_t id = 0;  // a new one for each look, and for each epoch's writes

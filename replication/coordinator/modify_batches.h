@@ -22,6 +22,7 @@
 #include "replication/core/key_loads.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
+#include "replication/replica/catch_ups.h"
 #include "replication/replica/look_turns.h"
 #include "replication/replica/proposals.h"
 #include "replication/types/mutation.h"
@@ -43,6 +44,7 @@ class ModifyBatches {
     Proposals& proposals;
     Replica& replica;
     ReadRepairs& repairs;
+    CatchUps& catch_ups;
   };
   ModifyBatches(ShardCore& core, const Parts& parts);
 
@@ -104,7 +106,8 @@ class ModifyBatches {
   void ask_nearest(Batch& batch, std::span<const NodeId> owners);
   bool ask_next(Batch& batch, std::span<const NodeId> owners);
   void ask(Batch& batch, NodeId node, LoanPart loan = LoanPart::kNone);
-  bool take_in(Batch& batch, const LookReply& reply);
+  bool take_in(Batch& batch, Batch::Asked& asked, const LookReply& reply, Now now);
+  void on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now);
   Verdict judge_look(const Batch& batch) const;
   void go_on_looking(Batch& batch, Now now);
   void compute(Batch& batch, std::span<HeldKey> held, Now now);
@@ -125,6 +128,8 @@ class ModifyBatches {
     Collection* large = nullptr;  // of which changes alone are written
     std::vector<Dot> read;        // its siblings that the requests see
     Beside beside;                // the others
+    bool needs_overlay = false;   // the requests see its ends, and find the rest as they run
+    bool is_over = false;         // all of it has died, and the requests see its outline
   };
   /// What becomes of a key: all of it, or a change of a large collection.
   struct KeyWrite {
@@ -159,6 +164,8 @@ class ModifyBatches {
   void set_written(const Batch& batch, bool is_written);
   void take_epoch(Batch& batch);
   void send_again(Batch& batch, Now now);
+  [[nodiscard]] std::vector<KeyWrite> writes_again(const Batch& batch, KeyLoads::Keys keys,
+                                                   std::span<HeldKey> held);
   void judge_write(Batch& batch, Now now);
   Verdict judge_acks(const Batch& batch) const;
   Durability durability_of(const Batch& batch) const;

@@ -5,6 +5,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/coordinator/modify_batches.h"
 #include "replication/types/excerpt.h"
+#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -26,6 +27,14 @@ size_t add_requests(std::span<const CoordinatedOp* const> requests, bool is_tran
   return fitting;
 }
 
+/// Actions on versions need full states.
+bool runs_on_overlay(const Operation& transaction) {
+  TransactionProgram program;
+  return decode_program(transaction.value.bytes(), &program) &&
+         std::ranges::none_of(program.actions, is_of_versions,
+                              &TransactionProgram::Action::operation);
+}
+
 }  // namespace
 
 /// The states that the requests see: of a large collection the part that they need. As many of
@@ -39,6 +48,11 @@ void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<
       states[i] = std::move(held[i].state);
       continue;
     }
+    if (large->is_over(time_of(batch, now).surely_ms)) {
+      before[i].is_over = true;
+      states[i] = large->outline();
+      continue;
+    }
     Excerpt excerpt(*large);
     const size_t fitting = large->has_ended(surely_ms)
                                ? 0
@@ -47,6 +61,10 @@ void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<
       before[i].beside = beside;
       states[i] = excerpt.state();
       *requests = requests->first(fitting);
+    } else if (batch.is_transaction && !large->has_ended(surely_ms) &&
+               runs_on_overlay(requests->front()->operation)) {
+      before[i].needs_overlay = true;
+      states[i] = Excerpt(*large).state();
     } else {
       states[i] = large->full_state();
     }
@@ -78,7 +96,8 @@ BatchInput ModifyBatches::input_of(const Batch& batch, Requests requests,
   bool has_large_collection = false;
   for (size_t i = 0; i < states.size(); ++i) {
     const KeyRef key = batch.keys[i].key.ref();
-    input.keys.push_back({key, core_.keyspace_of(key.key), &states[i], before[i].beside});
+    input.keys.push_back({key, core_.keyspace_of(key.key), &states[i], before[i].beside,
+                          before[i].needs_overlay ? before[i].large : nullptr});
     has_large_collection = has_large_collection || before[i].large != nullptr;
   }
   for (const CoordinatedOp* request : requests) {

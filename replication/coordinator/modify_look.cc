@@ -290,7 +290,7 @@ void ModifyBatches::on_look_reply(NodeId from, const LookReply& reply, Now now) 
       std::find_if(batch->asked.begin(), batch->asked.end(), [from](const Batch::Asked& one) {
         return one.node == from && one.status == Batch::Asked::Status::kWaiting;
       });
-  if (asked == batch->asked.end()) {
+  if (asked == batch->asked.end() || asked->catch_ups > 0) {
     return;
   }
   if (!reply.higher.is_zero()) {
@@ -320,7 +320,11 @@ void ModifyBatches::on_look_reply(NodeId from, const LookReply& reply, Now now) 
   // A new owner is only told. Whole as it is, it may lack a write that two other new owners have.
   const bool is_read =
       contains(core_.owners(batch->partition()), from) || KINDRED_BUG(new_owner_seen_as_old);
-  if (is_read && reply.status == FetchStatus::kOk && take_in(*batch, reply)) {
+  if (is_read && reply.status == FetchStatus::kOk && take_in(*batch, *asked, reply, now)) {
+    if (asked->catch_ups > 0) [[unlikely]] {
+      asked->status = Batch::Asked::Status::kWaiting;
+      return;
+    }
     batch->seen.add(ack);
   } else {
     ask_enough(*batch, now);
@@ -328,8 +332,29 @@ void ModifyBatches::on_look_reply(NodeId from, const LookReply& reply, Now now) 
   go_on_looking(*batch, now);
 }
 
+/// This copy holds what that one did after it was told the dot.
+void ModifyBatches::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now) {
+  Batch* batch = table_.find(id);
+  if (batch == nullptr || batch->phase != Batch::Phase::kLooking) {
+    return;
+  }
+  const auto asked = std::ranges::find(batch->asked, node, &Batch::Asked::node);
+  const bool counts = result.ok && result.is_whole;
+  if (asked == batch->asked.end() || asked->status != Batch::Asked::Status::kWaiting ||
+      (--asked->catch_ups > 0 && counts)) {
+    return;
+  }
+  asked->status = Batch::Asked::Status::kDone;
+  if (counts) {
+    batch->seen.add(core_.ack_of(node, batch->partition(), core_.config.durability));
+  } else {
+    ask_enough(*batch, now);
+  }
+  go_on_looking(*batch, now);
+}
+
 /// False where what came can't be used.
-bool ModifyBatches::take_in(Batch& batch, const LookReply& reply) {
+bool ModifyBatches::take_in(Batch& batch, Batch::Asked& asked, const LookReply& reply, Now now) {
   if (reply.held.size() != batch.keys.size() ||
       reply.rounds.clean < core_.admitted(batch.keys.front().key.ref())) {
     return false;
@@ -339,6 +364,23 @@ bool ModifyBatches::take_in(Batch& batch, const LookReply& reply) {
       continue;
     }
     Batch::Key& one = batch.keys[i];
+    if (reply.held[i].record == kRecordLeftOut && KINDRED_BUG(large_look_not_caught_up)) {
+      continue;
+    }
+    if (reply.held[i].record == kRecordLeftOut ||
+        (batch.lender == 0 && core_.large_keys.find(one.key.ref()) != nullptr &&
+         core_.sends_differences(asked.node))) {
+      // What a transaction only reads must not vanish, so both copies have to hold it.
+      const auto await =
+          batch.keys.size() > 1 ? CatchUps::Await::kBothCopies : CatchUps::Await::kOwnCopy;
+      ++asked.catch_ups;
+      parts_.catch_ups.exchange(
+          one.key.ref(), asked.node, await, now,
+          [this, id = batch.id, node = asked.node](const CaughtUp& result, Now later) {
+            on_caught_up(id, node, result, later);
+          });
+      continue;
+    }
     State state;
     if (!core_.ports.decode(one.key.ref(), reply.held[i].record, &state)) {
       ++core_.metrics.damaged_records_received;

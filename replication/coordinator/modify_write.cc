@@ -35,6 +35,17 @@ bool may_vanish(const ModifyBatch& batch, size_t key, const State& read, bool re
   return !is_on_quorum && !read.never_written() && !KINDRED_BUG(unsure_read_not_written);
 }
 
+/// Ascending, each once.
+std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more) {
+  if (more.empty()) {
+    return ascending;
+  }
+  more.insert(more.end(), ascending.begin(), ascending.end());
+  std::ranges::sort(more);
+  more.erase(std::unique(more.begin(), more.end()), more.end());
+  return more;
+}
+
 }  // namespace
 
 /// Everything is seen: the requests are computed on it, unless a higher dot turned up here.
@@ -162,9 +173,11 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
       batch.gap = std::max(batch.gap, stamps_of(mutation.elements));
       return look(batch, std::max(batch.dot.stamp, lowest_stamp(mutation.elements)), now);
     }
-    const bool stays_large = before[i].large != nullptr &&
+    const bool stays_large = before[i].large != nullptr && !before[i].is_over &&
                              mutation.effect == Mutation::Effect::kElements &&
                              !mutation.elements.drops_beside;
+    const std::vector<Dot> read =
+        all_dots(before[i].read, std::move(mutation.elements.read_beside));
     if (!apply_mutation(batch.dot, core_.keyspace_of(keys[i].key), mutation, now.cluster_ms,
                         &states[i])) {
       const Stamp room = std::numeric_limits<Stamp>::max() - batch.dot.stamp;
@@ -174,10 +187,10 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
     one.key = keys[i];
     one.before = before[i].mark;
     if (stays_large) {
-      one.change = change_of(before[i].read, states[i], batch.dot);
+      one.change = change_of(read, states[i], batch.dot);
     }
     // Where most of a collection is new it goes as a whole.
-    if (stays_large && (before[i].beside.count > 0 ||
+    if (stays_large && (read.size() < before[i].large->size() ||
                         2 * one.change.context.dots().size() < states[i].siblings.size())) {
       one.large = before[i].large;
       one.follows = one.large->head().context.stamp_of(batch.dot.actor) + 1;
@@ -313,39 +326,62 @@ ModifyBatches::Outgoing ModifyBatches::outgoing(const Batch& batch,
   return made;
 }
 
-/// With what this node holds of the keys by now, which includes the write.
+/// What this node holds of the keys by now, which includes the write. Of a large collection that is
+/// a change of the write's dot alone, which stands on all the rest: who lacks that catches up.
+std::vector<ModifyBatches::KeyWrite> ModifyBatches::writes_again(const Batch& batch,
+                                                                 KeyLoads::Keys keys,
+                                                                 std::span<HeldKey> held) {
+  const bool sends_differences =
+      core_.config.sends_differences && core_.shared_skills(batch.partition()).differences;
+  std::vector<KeyWrite> writes;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const CausalContext& known = held[i].state.context;
+    const bool is_large = held[i].large != nullptr && sends_differences;
+    const bool was_only_read = is_large && !known.covers(batch.dot) && !batch.keys[i].has_seen;
+    // A copy refuses an empty state, and with it all others.
+    if ((known.empty() || was_only_read) && (!writes.empty() || i + 1 < keys.size())) {
+      continue;
+    }
+    KeyWrite& one = writes.emplace_back();
+    one.key = keys[i];
+    if (is_large && known.vector_covers(batch.dot)) {
+      one.large = held[i].large;
+      one.follows = known.stamp_of(batch.dot.actor) + 1;
+      one.change.context.add_dot(batch.dot);
+      if (const Sibling* last = one.large->find(batch.dot); last != nullptr) {
+        one.change.siblings.push_back(*last);
+      }
+    } else {
+      held[i].take_full_state();
+    }
+    one.record = core_.encode_to_keep(keys[i], one.large != nullptr ? one.change : held[i].state);
+  }
+  return writes;
+}
+
 void ModifyBatches::send_again(Batch& batch, Now now) {
   batch.waiting.insert(batch.waiting.end(), batch.refused.begin(), batch.refused.end());
   const std::vector<NodeId> nodes(batch.refused.begin(), batch.refused.end());
   batch.refused.clear();
-  parts_.loads.load(
-      keys_of(batch), now,
-      [this, id = batch.id, nodes](LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held,
-                                   Now later) {
-        Batch* loaded = table_.find(id);
-        if (loaded == nullptr) {
-          return;
-        }
-        if (status != LoadStatus::kLoaded) {
-          for (const NodeId node : nodes) {
-            note_failure(id, node, later);
-          }
-          return;
-        }
-        std::vector<KeyWrite> writes;
-        for (size_t i = 0; i < keys.size(); ++i) {
-          held[i].take_full_state();
-          // A copy refuses an empty state, and with it all others.
-          if (!held[i].state.never_written() || (writes.empty() && i + 1 == keys.size())) {
-            writes.emplace_back().key = keys[i];
-            writes.back().record = core_.encode_to_keep(keys[i], held[i].state);
-          }
-        }
-        const Outgoing sent = outgoing(*loaded, writes);
-        for (const NodeId node : nodes) {
-          core_.ports.send(node, sent.message);
-        }
-      });
+  parts_.loads.load(keys_of(batch), now,
+                    [this, id = batch.id, nodes](LoadStatus status, KeyLoads::Keys keys,
+                                                 std::span<HeldKey> held, Now later) {
+                      Batch* loaded = table_.find(id);
+                      if (loaded == nullptr) {
+                        return;
+                      }
+                      if (status != LoadStatus::kLoaded) {
+                        for (const NodeId node : nodes) {
+                          note_failure(id, node, later);
+                        }
+                        return;
+                      }
+                      const std::vector<KeyWrite> writes = writes_again(*loaded, keys, held);
+                      const Outgoing sent = outgoing(*loaded, writes);
+                      for (const NodeId node : nodes) {
+                        core_.ports.send(node, sent.message);
+                      }
+                    });
 }
 
 void ModifyBatches::on_ack(NodeId from, const ReplicateAck& ack, Now now) {

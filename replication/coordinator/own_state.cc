@@ -39,7 +39,9 @@ LoadStatus OwnState::try_load(CoordinatedOp& op, State* state) {
   loads_.wait({&key, 1}, [this, id, then = std::move(then)](LoadStatus status, KeyLoads::Keys,
                                                             std::span<HeldKey> held, Now later) {
     if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
-      held.front().take_full_state();
+      if (loaded->stage != CoordinatedOp::Stage::kReading) {
+        held.front().take_full_state();
+      }
       then(*loaded, status, held.front().state, later);
     }
   });

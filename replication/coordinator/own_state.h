@@ -44,7 +44,8 @@ class OwnState {
 
   /// Within this call, kPending where the engine can't: wait() then.
   [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
-  /// Calls `then` in a later step, if the request still goes by its id then.
+  /// Calls `then` in a later step, if the request still goes by its id then. A read gets the head
+  /// alone of a large collection, and finds the rest in ShardCore::large_keys.
   using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
   void wait(const CoordinatedOp& op, Then then);
 

@@ -93,9 +93,10 @@ void Placing::place_without_loan(CoordinatedOp& op, Now now) {
 
 /// Requests on a large collection all go where its changes are made. Only there copies agree as
 /// long as it is written: states that differ are merged, which takes long. And what a client sends
-/// behind a read must not overtake it.
+/// behind a read must not overtake it. A snapshot is taken here, as it can't be sent.
 bool Placing::is_of_large(const CoordinatedOp& op) const {
-  const bool asks_others = op.kind == OpKind::kRead && op.quorum.read.needed > 1;
+  const bool asks_others = op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
+                           (op.flags & op_flag::kTakesSnapshot) == 0;
   const bool writes =
       op.kind == OpKind::kSet || op.kind == OpKind::kPut || op.kind == OpKind::kRemove;
   return (asks_others || writes) && core_.large_keys.find(op.key.ref()) != nullptr;

@@ -6,7 +6,6 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/types/elements.h"
-#include "replication/types/excerpt.h"
 #include "replication/types/mutation.h"
 #include "replication/types/read_answer.h"
 
@@ -31,21 +30,6 @@ void learn_p99(double* estimate_us, double sample_us) {
 bool waits_for(const ReadState& read, ReadState::Asked::Status status) {
   return std::ranges::any_of(read.asked,
                              [status](const auto& one) { return one.status == status; });
-}
-
-/// Whether `state` knows more than `held`, and nothing of it from others than `writer`.
-bool is_ahead_by(ActorId writer, const State& state, const State& held) {
-  const auto entries = state.context.vector();
-  const auto dots = state.context.dots();
-  return state.context.stamp_of(writer) > held.context.stamp_of(writer) &&
-         std::all_of(entries.begin(), entries.end(),
-                     [&](const CausalContext::Entry& entry) {
-                       return entry.actor == writer ||
-                              held.context.stamp_of(entry.actor) >= entry.stamp;
-                     }) &&
-         std::all_of(dots.begin(), dots.end(), [&](const Dot& dot) {
-           return dot.actor == writer || held.context.covers(dot);
-         });
 }
 
 }  // namespace
@@ -81,44 +65,13 @@ QuorumRule Reads::rule_of(const Op& op) const {
                   });
 }
 
-/// Of a large collection only the answer is kept, not the state. False where it is none, or a part
-/// of it does not do.
-[[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
-  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states;
-  const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
-  if (large == nullptr || parts_.own.is_lost(op)) {
-    return false;
-  }
-  const bool is_question = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
-  auto answer = read_collection(*large, op.flags,
-                                is_question ? op.operation.value.bytes() : std::string_view(),
-                                now.cluster_ms);
-  if (!answer) {
-    return false;
-  }
-  ReadState& read = op.read;
-  read.answer = std::make_unique<Outcome>(std::move(*answer));
-  read.clean = core_.rounds(op.key.partition()).clean;
-  read.phase = Phase::kAsking;
-  read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  for (const Sibling* end : large->ends()) {
-    note_end(op, end->expire_at_ms, now);
-  }
-  if (read.rule.needed <= 1 && read.rule.primary <= 1) {
-    complete(op, now);
-  } else {
-    read.local_digest = large->digest();
-    ask_others(op, now);
-  }
-  return true;
-}
-
 [[gnu::noinline]] void Reads::begin_again(Op& op, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
     return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
                                              op.quorum.write.needed, 0, now)
                       : parts_.placing.place_again(op, now);
   }
+  op.read.caught_up.clear();
   parts_.requests.renew(op);
   begin(op, now);
 }
@@ -127,13 +80,13 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
     return parts_.placing.leave(op, now);
   }
-  if (state.siblings.size() >= core_.config.large_elements_min && op.kind == OpKind::kRead &&
-      op.home == 0 && core_.keep_if_large(op.key.ref(), state) != nullptr &&
-      begin_on_large(op, now)) [[unlikely]] {
-    return;
-  }
   ReadState& read = op.read;
-  if (&state != &read.merged) {
+  if (state.siblings.size() >= core_.config.large_elements_min || !core_.large_keys.empty())
+      [[unlikely]] {
+    if (take_own_large(op, state, now)) {
+      return;
+    }
+  } else if (&state != &read.merged) {
     read.merged = state;
   }
   read.merged.own();
@@ -169,6 +122,9 @@ void Reads::ask_others(Op& op, Now now) {
   const uint64_t hedge_at_us = now.mono_us + static_cast<uint64_t>(p99_us);
   if (hedge_at_us < op.deadline_us) {
     parts_.requests.wake_at(op, hedge_at_us);
+  }
+  if (!read.caught_up.empty()) [[unlikely]] {
+    count_caught_up(op);
   }
   if (!ask_first_primaries(op)) [[unlikely]] {
     ask_enough(op);
@@ -214,6 +170,7 @@ void Reads::ask(Op& op, Asked& asked) {
   fetch.epoch = op.epoch;
   fetch.key = op.key.ref();
   fetch.full_state = asked.full_state;
+  fetch.unless_large = asked.full_state && may_catch_up(op, asked);
   fetch.from_hints = asked.is_fallback;
   if (op.read.ended_ms != 0 && core_.skills_of(asked.node).proposals) [[unlikely]] {
     fetch.ended_ms = op.read.ended_ms;
@@ -349,6 +306,9 @@ void Reads::on_due(Op& op, Now now) {
     if (op->kind == OpKind::kExplain && reply.has_record) {
       take_state(*op, *asked, reply);
     }
+  } else if ((reply.has_record || reply.digest != read.local_digest) &&
+             catch_up(*op, *asked, reply, now)) {
+    return;
   } else if (reply.has_record && read.answer != nullptr) {
     if (!is_written_since(*op, reply)) {
       read.wants_full_states = true;
@@ -372,19 +332,6 @@ void Reads::on_due(Op& op, Now now) {
     return ask(*op, *asked);
   }
   judge(*op, now);
-}
-
-/// Whether this node's copy of a large collection is still what the read's answer was taken from.
-bool Reads::is_as_answered(const Op& op) {
-  const Collection* large = core_.large_keys.find(op.key.ref());
-  return large != nullptr && large->digest() == op.read.local_digest;
-}
-
-/// Whether another copy differs from that only by what this node wrote since: see take_state().
-[[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
-  State state;
-  return core_.ports.decode(op.key.ref(), reply.record, &state) &&
-         is_ahead_by(parts_.own.actor(op), state, op.read.answer->state);
 }
 
 [[gnu::noinline]] void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {

@@ -8,6 +8,7 @@
 #include "replication/coordinator/read_telling.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
+#include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
@@ -23,6 +24,7 @@ class Reads {
     Quorums& quorums;
     OwnState& own;
     ReadRepairs& repairs;
+    CatchUps& catch_ups;
     RequestRunner& runner;
   };
   Reads(ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
@@ -45,9 +47,6 @@ class Reads {
 
   QuorumRule rule_of(const Op& op) const;
   void take_own(Op& op, const State& state, Now now);
-  [[nodiscard]] bool begin_on_large(Op& op, Now now);
-  bool is_as_answered(const Op& op);
-  bool is_written_since(const Op& op, const FetchReply& reply);
   void ask_others(Op& op, Now now);
   void note_ends(Op& op, Now now);
   void note_end(Op& op, uint64_t at_ms, Now now);
@@ -72,6 +71,17 @@ class Reads {
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool whole, const State& state);
   void finish_explain(Op& op, Now now);
+
+  // reads_of_large.cc
+  [[nodiscard]] bool begin_on_large(Op& op, Now now);
+  [[nodiscard]] bool take_own_large(Op& op, const State& state, Now now);
+  bool is_as_answered(const Op& op);
+  bool is_written_since(const Op& op, const FetchReply& reply);
+  static bool is_ahead_by(ActorId writer, const State& state, const State& held);
+  bool may_catch_up(const Op& op, const Asked& asked) const;
+  [[nodiscard]] bool catch_up(Op& op, Asked& asked, const FetchReply& reply, Now now);
+  void on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now);
+  void count_caught_up(Op& op);
 
   ShardCore& core_;
   const Parts parts_;

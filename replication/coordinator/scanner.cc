@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "replication/core/held_key.h"
 #include "replication/types/elements.h"
 
 namespace kindred {
@@ -130,6 +131,7 @@ bool Scanner::ask_next(Scan& scan) {
     range.entries_max = scan.count + 1;
     range.bytes_max = scan.page_bytes;
     range.values_wanted = false;
+    range.takes_outlines = true;
     if (node == core_.self) {
       core_.ports.read_range(range, scan.id);
     } else {
@@ -188,9 +190,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
         continue;
       }
       core_.filter(entry.key, state);
-      for (Sibling& sibling : state.siblings) {
-        sibling.value = Value{};
-      }
+      strip_for_scan(entry, &state);
       auto [place, fresh] =
           scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, State{});
       place->second = fresh ? std::move(state) : merge(place->second, state);

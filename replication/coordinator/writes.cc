@@ -50,15 +50,30 @@ void Writes::begin_over_read(Op& op, Now now) {
 }
 
 void Writes::load(Op& op, const Operation& operation, Now now) {
+  if (!core_.large_keys.empty() && replace_large(op, operation, now)) [[unlikely]] {
+    return;
+  }
   parts_.own.load_for(
       op, operation, now,
       [this](Op& loaded, const Operation& asked, LoadStatus status, State& state, Now later) {
         if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) [[likely]] {
-          return apply(loaded, asked, state, later);
+          return apply(loaded, asked, live_mark(state), state, later);
         }
         loaded.keep(asked);
         parts_.placing.leave(loaded, later);
       });
+}
+
+/// A SET needs none of the elements that it replaces. False: it is no SET of a large collection.
+[[gnu::noinline]] bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
+  const Collection* large = core_.large_keys.find(OwnState::ref(op));
+  if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
+      operation.modification == Modification::kCarry || parts_.own.is_lost(op)) {
+    return false;
+  }
+  State state = large->outline();
+  apply(op, operation, live_mark(*large), state, now);
+  return true;
 }
 
 /// When a value written with the expiry `given_ms` expires.
@@ -68,7 +83,8 @@ uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
   return has_default ? now.cluster_ms + keyspace->ttl_ms : given_ms;
 }
 
-void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
+void Writes::apply(Op& op, const Operation& operation, const LiveMark& before, State& state,
+                   Now now) {
   if (operation.kind == OpKind::kSpread) {
     return spread(op, operation, state, now);
   }
@@ -84,7 +100,6 @@ void Writes::apply(Op& op, const Operation& operation, State& state, Now now) {
   if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) [[unlikely]] {
     write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
   }
-  const LiveMark before = live_mark(state);
   const ClientContext shown = write.covers_read ? context_of_read(op.read.merged) : ClientContext{};
   const ClientContext& context = write.covers_read ? shown : operation.context;
   const Stamp stamp = core_.stamp(now, op.key.partition(), state,

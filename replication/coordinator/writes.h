@@ -57,7 +57,8 @@ class Writes {
   using Phase = WriteState::Phase;
 
   void load(Op& op, const Operation& operation, Now now);
-  void apply(Op& op, const Operation& operation, State& state, Now now);
+  [[nodiscard]] bool replace_large(Op& op, const Operation& operation, Now now);
+  void apply(Op& op, const Operation& operation, const LiveMark& before, State& state, Now now);
   uint64_t expiry_of(const Op& op, uint64_t given_ms, Now now) const;
   void send(Op& op, std::string_view record, Now now);
   void fail_unknown(Op& op, Now now) {

@@ -13,24 +13,26 @@ LiveMark HeldKey::mark() const {
 /// As that of the same state: all elements are one version, and an element's life ends no earlier
 /// than that of those written before it.
 LiveMark live_mark(const Collection& collection) {
-  State part = collection.head();
-  size_t elements = 0;
-  for (size_t rank = collection.size(); rank > 0 && elements < LiveMark::kActorsMax; --rank) {
-    const Sibling& sibling = *collection.by_dot().at(rank - 1);
-    elements += sibling.type == kTypeEnd ? 0 : 1;
-    part.siblings.push_back(sibling);
-  }
-  const Dot lowest = part.siblings.empty() ? Dot{} : part.siblings.back().dot;
-  for (const Sibling* end : collection.ends()) {
-    if (end->dot < lowest) {
-      part.siblings.push_back(*end);
-    }
-  }
-  std::sort(part.siblings.begin(), part.siblings.end(),
-            [](const Sibling& a, const Sibling& b) { return a.dot < b.dot; });
-  LiveMark mark = live_mark(part);
+  static_assert(Collection::kOutlinedElements >= LiveMark::kActorsMax);
+  LiveMark mark = live_mark(collection.outline());
   mark.digest = std::max<Digest>(collection.digest(), 1);
   return mark;
+}
+
+LiveMark live_mark(const RangeEntry& entry, const State& state) {
+  LiveMark mark = live_mark(state);
+  mark.digest = entry.outlined != 0 ? entry.outlined : mark.digest;
+  return mark;
+}
+
+void strip_for_scan(const RangeEntry& entry, State* state) {
+  if (entry.outlined != 0) {
+    state->context.clear();
+  }
+  for (Sibling& sibling : state->siblings) {
+    sibling.value = Value{};
+    state->context.add_dot(sibling.dot);
+  }
 }
 
 }  // namespace kindred

@@ -2,6 +2,7 @@
 
 #include "replication/causal/state.h"
 #include "replication/core/copies.h"
+#include "replication/ports/messages.h"
 #include "replication/types/collection.h"
 
 namespace kindred {
@@ -26,5 +27,10 @@ struct HeldKey {
 };
 
 [[nodiscard]] LiveMark live_mark(const Collection& collection);
+/// Of the key, also where the entry has its outline. `state`: what the entry's record says.
+[[nodiscard]] LiveMark live_mark(const RangeEntry& entry, const State& state);
+/// Makes of the entry's state what a scan merges with other copies': it has no values, and an
+/// outline hides nothing that they show.
+void strip_for_scan(const RangeEntry& entry, State* state);
 
 }  // namespace kindred

@@ -17,6 +17,7 @@ class KeyChanges {
       watched_.erase(place);
     }
   }
+  bool is_watched(uint64_t key_hash) const { return watched_.contains(key_hash); }
   /// Of a key that is watched.
   uint64_t count(uint64_t key_hash) const { return watched_.at(key_hash).changes; }
 

@@ -1,6 +1,6 @@
 #include "replication/core/large_keys.h"
 
-#include <numeric>
+#include <iterator>
 #include <utility>
 
 namespace kindred {
@@ -15,19 +15,19 @@ namespace kindred {
   return place->second->collection.get();
 }
 
-Collection* LargeKeys::add(const KeyRef& key, const State& state) {
+Collection* LargeKeys::add(const KeyRef& key, Collection collection) {
   if (const auto place = places_.find(key.hash); place != places_.end()) {
     if (place->second->name != key.key) {
       return nullptr;
     }
-    keys_.erase(place->second);
+    erase(place->second);
   }
   may_have_grown_ = true;
   Key& added = keys_.emplace_front();
   added.name.assign(key.key);
   added.ref = key;
   added.ref.key = added.name;
-  added.collection = std::make_unique<Collection>(state);
+  added.collection = std::make_unique<Collection>(std::move(collection));
   places_[key.hash] = keys_.begin();
   return added.collection.get();
 }
@@ -35,37 +35,39 @@ Collection* LargeKeys::add(const KeyRef& key, const State& state) {
 [[gnu::noinline]] void LargeKeys::erase(const KeyRef& key) {
   const auto place = places_.find(key.hash);
   if (place != places_.end() && place->second->name == key.key) {
-    keys_.erase(place->second);
-    places_.erase(place);
+    erase(place->second);
   }
+}
+
+LargeKeys::Keys::iterator LargeKeys::erase(Keys::iterator key) {
+  if (key->collection->size() >= kHugeElements) {
+    dropped_.push_back(std::move(*key->collection));
+  }
+  places_.erase(key->ref.hash);
+  return keys_.erase(key);
 }
 
 void LargeKeys::drop_if(const std::function<bool(const KeyRef& key)>& is_dropped) {
   for (auto key = keys_.begin(); key != keys_.end();) {
-    if (is_dropped(key->ref)) {
-      places_.erase(key->ref.hash);
-      key = keys_.erase(key);
-    } else {
-      ++key;
-    }
+    key = is_dropped(key->ref) ? erase(key) : std::next(key);
   }
 }
 
-size_t LargeKeys::memory_bytes() const {
-  return std::accumulate(keys_.begin(), keys_.end(), size_t{0}, [](size_t sum, const Key& key) {
-    return sum + key.collection->memory_bytes();
-  });
-}
-
-void LargeKeys::keep_within(size_t memory_bytes_max) {
+void LargeKeys::keep_within(size_t large_bytes_max, size_t huge_bytes_max,
+                            const KeyChanges& in_use) {
   if (!std::exchange(may_have_grown_, false)) {
     return;
   }
-  size_t bytes = memory_bytes();
-  while (bytes > memory_bytes_max && keys_.size() > 1) {
-    bytes -= keys_.back().collection->memory_bytes();
-    places_.erase(keys_.back().ref.hash);
-    keys_.pop_back();
+  size_t large_bytes = 0;
+  size_t huge_bytes = 0;
+  for (auto key = keys_.begin(); key != keys_.end();) {
+    const bool is_huge = key->collection->size() >= kHugeElements;
+    size_t& bytes = is_huge ? huge_bytes : large_bytes;
+    const bool is_first = bytes == 0;
+    bytes += key->collection->memory_bytes();
+    const bool fits = is_huge ? bytes <= huge_bytes_max || in_use.is_watched(key->ref.hash)
+                              : bytes <= large_bytes_max;
+    key = is_first || fits ? std::next(key) : erase(key);
   }
 }
 

@@ -7,7 +7,10 @@
 #include <memory>
 #include <string>
 #include <unordered_map>
+#include <utility>
+#include <vector>
 
+#include "replication/core/key_changes.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collection.h"
 
@@ -22,7 +25,7 @@ class LargeKeys {
   Collection* find(const KeyRef& key) { return may_have(key) ? use(key) : nullptr; }
   /// In place of what is here of the key. Null, and nothing is added, beside another key of its
   /// hash: clients can find such keys.
-  Collection* add(const KeyRef& key, const State& state);
+  Collection* add(const KeyRef& key, Collection collection);
   void drop(const KeyRef& key) {
     if (may_have(key)) {
       erase(key);
@@ -31,13 +34,14 @@ class LargeKeys {
   /// Drops all for which it is true.
   void drop_if(const std::function<bool(const KeyRef& key)>& is_dropped);
 
-  size_t count() const { return keys_.size(); }
-  /// About what they take.
-  size_t memory_bytes() const;
   /// Drops those that were not used for the longest time until the rest takes no more, or is one.
-  void keep_within(size_t memory_bytes_max);
-  /// Whether any was used since then.
-  bool may_have_grown() const { return may_have_grown_; }
+  /// Huge ones (kHugeElements) take long to come back. So they have a bound of their own, and stay
+  /// while somebody who loads other keys has them `in_use`.
+  void keep_within(size_t large_bytes_max, size_t huge_bytes_max, const KeyChanges& in_use);
+  /// Huge ones that were dropped: freeing them takes long.
+  std::vector<Collection> take_dropped() { return std::exchange(dropped_, {}); }
+  /// Whether either of the two has something to do.
+  bool needs_care() const { return may_have_grown_ || !dropped_.empty(); }
 
  private:
   struct Key {
@@ -50,9 +54,11 @@ class LargeKeys {
   bool may_have(const KeyRef& key) const { return !empty() && key.hint_for == 0; }
   Collection* use(const KeyRef& key);
   void erase(const KeyRef& key);
+  Keys::iterator erase(Keys::iterator key);
 
   Keys keys_;                                            // the one used last in front
   std::unordered_map<uint64_t, Keys::iterator> places_;  // by hash
+  std::vector<Collection> dropped_;
   bool may_have_grown_ = false;
 };
 

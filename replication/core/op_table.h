@@ -32,6 +32,7 @@ enum class IdKind : uint8_t {
   kExpiry = 20,
   kProposal = 21,
   kCeiling = 22,
+  kCatchUp = 23,
 };
 
 /// Ids are, from the top: a bit that is 0, the highest bit of the kind, 6 bits of shard, the other

@@ -14,14 +14,15 @@ struct PeerSkills {
   bool changes = true;  // takes changes of large collections (LookedWrite::follows)
   /// Takes Proposal, Votes, Fetch::ended_ms, PassOnStatus::kQueued, transactions on versions.
   bool proposals = true;
-  bool ceilings = true;   // takes FetchRangeReply::ceilings
-  bool many_keys = true;  // runs transactions of more than TransactionProgram::kFewKeysMax keys
-  bool loans = true;      // takes Look::loan
-  bool most_keys = true;  // runs transactions of more than TransactionProgram::kManyKeysMax keys
+  bool ceilings = true;     // takes FetchRangeReply::ceilings
+  bool many_keys = true;    // runs transactions of more than TransactionProgram::kFewKeysMax keys
+  bool loans = true;        // takes Look::loan
+  bool most_keys = true;    // runs transactions of more than TransactionProgram::kManyKeysMax keys
+  bool differences = true;  // takes DifferenceFetch, Fetch::unless_large and kRecordLeftOut
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals && ceilings && many_keys && loans && most_keys;
+           proposals && ceilings && many_keys && loans && most_keys && differences;
   }
 };
 

@@ -39,9 +39,9 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
   partitions_ = cluster_->partitions();
   dead_ = DeadRecords(*cluster_);
   const bool is_flushed = before != nullptr && before->flush_stamp != cluster_->flush_stamp;
-  large_keys.drop_if([this, is_flushed](const KeyRef& key) {
-    return is_flushed || !cluster_->holds(placed(key).partition, self);
-  });
+  if (is_flushed) {
+    large_keys.drop_if([](const KeyRef&) { return true; });
+  }
   hints.set_slot_partitions(partitions_.slot_partitions());
   usual_copies_ = 0;
   for (uint32_t partition = 0; partition < partitions_.slot_partitions(); ++partition) {
@@ -214,6 +214,7 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
       shared.many_keys = shared.many_keys && skills.many_keys;
       shared.loans = shared.loans && skills.loans;
       shared.most_keys = shared.most_keys && skills.most_keys;
+      shared.differences = shared.differences && skills.differences;
     }
   }
   return shared;
@@ -267,20 +268,29 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
     return nullptr;
   }
   Collection* held = large_keys.find(key);
-  return held != nullptr ? held : large_keys.add(key, state);
+  return held != nullptr ? held : large_keys.add(key, Collection(state));
 }
 
-StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection,
-                                     const State& change, const Dot& dot, Durability durability,
-                                     StoreToken token, Now now) {
+void ShardCore::trim_large_keys() {
+  large_keys.keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
+  std::vector<Collection> dropped = large_keys.take_dropped();
+  if (!dropped.empty() && large.runs_aside()) {
+    const auto shared = std::make_shared<std::vector<Collection>>(std::move(dropped));
+    large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+  }
+}
+
+template <typename Change>
+StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Durability durability,
+                                StoreToken token, Now now, Change change) {
   const KeyRef key = has_layers() ? placed(asked) : asked;
   if (!takes_writes()) {
     return StoreStatus::kFailed;
   }
   const LiveMark before = live_mark(collection);
-  const Collection::Joined joined = collection.join(change);
-  collection.raise(dot.actor, dot.stamp);
-  if (collection.size() < config.large_elements_min / 2) {
+  const Collection::Joined joined = change();
+  if (collection.size() < config.large_elements_min / 2 ||
+      collection.size() == collection.ends().size()) {
     const State left = collection.full_state();
     return commit(key, before, live_mark(left), ports.encode(key, left), durability, token, now);
   }
@@ -298,6 +308,25 @@ StoreStatus ShardCore::commit_change(const KeyRef& asked, Collection& collection
   expiries.note_change(key, before, after, now.cluster_ms);
   awaited.note_written(key.hash);
   return status;
+}
+
+StoreStatus ShardCore::commit_change(const KeyRef& key, Collection& collection, const State& change,
+                                     const Dot& dot, Durability durability, StoreToken token,
+                                     Now now) {
+  return amend_by(key, collection, durability, token, now, [&] {
+    Collection::Joined joined = collection.join(change);
+    collection.raise(dot.actor, dot.stamp);
+    return joined;
+  });
+}
+
+StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collection,
+                                         Collection after, Durability durability, StoreToken token,
+                                         Now now) {
+  return amend_by(key, collection, durability, token, now, [&] {
+    std::swap(collection, after);
+    return difference(after, collection);
+  });
 }
 
 template <typename Store>

@@ -38,6 +38,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/quorum/quorum.h"
+#include "replication/types/difference.h"
 
 namespace kindred {
 
@@ -75,6 +76,10 @@ struct ShardConfig {
   /// stored.
   size_t large_elements_min = kManyElements;
   size_t large_bytes_max = size_t{256} << 20;  // of those in memory
+  size_t huge_bytes_max = size_t{1} << 30;     // the same of huge ones, which are counted apart
+  /// False: large collections that differ are sent in full, as to nodes of the version before.
+  bool sends_differences = true;
+  DifferenceLimits difference_limits;
   size_t expiry_bytes_max = size_t{64} << 20;  // of the ExpiryIndex; read once
 };
 
@@ -85,6 +90,8 @@ struct ShardMetrics {
   uint64_t passed_on_requests = 0;
   uint64_t key_loans = 0;         // that first owners granted to this node
   uint64_t key_loans_failed = 0;  // batches that went to the first owner after all
+  uint64_t catch_ups = 0;         // with another copy of a large collection, that came to their end
+  uint64_t catch_up_bytes = 0;    // both ways
   uint64_t read_repairs = 0;
   uint64_t read_repairs_left = 0;  // not sent: just done, or beyond the budget
   uint64_t quorum_failures = 0;
@@ -242,6 +249,10 @@ class ShardCore {
     const auto older = older_nodes_.find(node);
     return older == older_nodes_.end() ? PeerSkills{} : older->second;
   }
+  /// Whether large collections are brought together with that node's by CatchUps.
+  bool sends_differences(NodeId node) const {
+    return config.sends_differences && skills_of(node).differences;
+  }
   /// Whether an owner, up or not, is of a version that takes no looks.
   bool has_older_holder(uint16_t partition) const;
   /// What all owners in reach know.
@@ -303,6 +314,8 @@ class ShardCore {
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
   Collection* keep_if_large(const KeyRef& key, const State& state);
+  /// Forgets large collections beyond their bounds, and has another thread free huge ones.
+  void trim_large_keys();
   /// Stores `after` as `hint`, in place of what `before` counts. `record`: its encoding; empty
   /// where the caller has none. kFailed also where hints have no room left.
   [[nodiscard]] StoreStatus commit_hint(const KeyRef& hint, const HintMark& before,
@@ -336,6 +349,11 @@ class ShardCore {
   [[nodiscard]] StoreStatus commit_change(const KeyRef& key, Collection& collection,
                                           const State& change, const Dot& dot,
                                           Durability durability, StoreToken token, Now now);
+  /// The same where `after` takes the collection's place: what differs is stored, or the head
+  /// alone.
+  [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, Collection& collection,
+                                              Collection after, Durability durability,
+                                              StoreToken token, Now now);
   /// False while the engine refuses: commit(), commit_hint() and erase_hint() don't ask it then.
   bool takes_writes() const { return storage == StorageTrouble::kNone; }
   /// Why records of so many bytes can't be written; kOk where they can.
@@ -383,9 +401,10 @@ class ShardCore {
   void forget_mark(uint16_t partition);
   /// Whether the last round agreed that this very state goes.
   bool is_reaped(const KeyRef& key, const State& state) const {
-    const auto& reaped = copies.at(key.partition).reaped;
-    return !reaped.empty() && std::binary_search(reaped.begin(), reaped.end(),
-                                                 std::pair(key.hash, tree_digest(state)));
+    return !copies.at(key.partition).reaped.empty() && is_reaped(key, tree_digest(state));
+  }
+  bool is_reaped(const KeyRef& key, Digest digest) const {
+    return std::ranges::binary_search(copies.at(key.partition).reaped, std::pair(key.hash, digest));
   }
   /// Of the cluster document, generations first.
   uint64_t document_version() const;
@@ -506,6 +525,10 @@ class ShardCore {
   template <typename Store>
   StoreStatus commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
                         size_t bytes, Now now, Store store);
+  /// `change()` changes the collection, and tells how.
+  template <typename Change>
+  StoreStatus amend_by(const KeyRef& asked, Collection& collection, Durability durability,
+                       StoreToken token, Now now, Change change);
   void tell_all_keys(uint16_t partition, Stamp stamp);
   bool may_be_told_ahead(std::span<const KeyRef> keys, Stamp stamp, Now now);
   bool is_under_ceiling(const KeyRef& key, Stamp stamp, Now now);

@@ -84,6 +84,7 @@ void ExpiryWatch::read(Now now) {
   range.entries_max = kSearchPageEntriesMax;
   range.bytes_max = kSearchPageBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   core_.expiries.begin_page();
   core_.ports.read_range(range, request_);
 }

@@ -35,6 +35,8 @@ class LargeRecordPorts {
   /// Now::mono_us; 0: none lately. For a key's hash: when any node last read, computed, wrote or
   /// sent a large record of it. A deadline is for a lack of progress, not for size.
   [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }
+  /// Work on a large record of the key goes on.
+  virtual void note_moved(uint64_t /*key_hash*/) {}
   /// For moved_us(): the last of all keys. No message has this id.
   static constexpr MessageId kAnyKey = ~MessageId{0};
   /// Whether the disk can take a record of so many bytes, and small ones after it.

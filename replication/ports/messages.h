@@ -38,6 +38,11 @@ struct Rounds {
   friend bool operator==(const Rounds&, const Rounds&) = default;
 };
 
+/// Stands in place of the record of a large collection: whoever wants it asks for what differs
+/// (DifferenceFetch). It is no record, so decoding it fails. Only for peers with
+/// PeerSkills::differences.
+inline constexpr std::string_view kRecordLeftOut = "\x03";
+
 /// "Merge this state into your copy and say when you hold it."
 struct Replicate {
   MessageId id = 0;
@@ -76,7 +81,8 @@ struct Fetch {
   Epoch epoch = 0;
   KeyRef key;
   bool full_state = false;
-  bool from_hints = false;  // of the receiver's hints, as a fallback; not of its copy
+  bool from_hints = false;    // of the receiver's hints, as a fallback; not of its copy
+  bool unless_large = false;  // beside full_state: kRecordLeftOut will do
   uint64_t ended_ms = 0;  // the reader found the key expired at this time, just now; 0: it did not
 };
 
@@ -104,6 +110,10 @@ struct FetchReply {
 struct RangeEntry {
   KeyRef key;
   std::string_view record;
+  /// Not 0: the record is a Collection::outline(), and this is the key's digest. Never sent.
+  Digest outlined = 0;
+
+  bool is_left_out() const { return record == kRecordLeftOut; }
 };
 
 /// A key of a look, with what its asker holds of it.
@@ -255,6 +265,9 @@ struct FetchRange {
   NodeId hint_for = 0;                  // hints kept for that node, not the copy; never sent
   uint16_t last_slot = kSlotCount - 1;  // no key behind this slot and hash
   uint64_t last_hash = ~uint64_t{0};
+  /// A store may put kRecordLeftOut for a huge collection. Whoever asked gets its outline
+  /// (RangeEntry). Never sent.
+  bool takes_outlines = false;
 };
 
 /// No dot that a copy was told is above this stamp: for one key, or for all of its partition.
@@ -384,10 +397,40 @@ struct Wake {
   MessageId id = 0;  // the wait's
 };
 
-using Message =
-    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply, FetchRange,
-                 FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
-                 RoundReply, Look, LookReply, LookedWrite, Await, Wake, Proposal, Votes>;
+enum class DifferencePart : uint8_t {
+  kPage = 0,  // answer the question, by the snapshot that the first page of this id took
+  kEnd,       // that snapshot is not needed any more. Not answered
+  kInvite,    // catch up with the sender, and say when that is stored
+};
+
+/// Of a copy that catches up with another one's large collection
+/// (docs/design/large-collections.md). Only for peers with PeerSkills::differences.
+struct DifferenceFetch {
+  MessageId id = 0;
+  Epoch epoch = 0;
+  KeyRef key;
+  DifferencePart part = DifferencePart::kPage;
+  uint32_t page = 0;
+  Stamp dead_up_to = 0;            // by a flush; copies compare only under the same
+  std::string_view known = {};     // the record of the asker's head
+  std::string_view question = {};  // DifferenceWalk
+};
+
+struct DifferenceReply {
+  MessageId id = 0;
+  Rounds rounds = {};
+  FetchStatus status = FetchStatus::kOk;  // to kInvite, kFilling: it is still at it
+  uint32_t page = 0;
+  uint8_t type = kTypeString;      // of the collection; kTypeString: none, the record is all
+  Digest digest = 0;               // of the snapshot
+  std::string_view verdicts = {};  // DifferencePage
+  std::string_view record = {};
+};
+
+using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply,
+                             FetchRange, FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch,
+                             KeyDigestsReply, RoundCall, RoundReply, Look, LookReply, LookedWrite,
+                             Await, Wake, Proposal, Votes, DifferenceFetch, DifferenceReply>;
 
 /// std::visit(), which jumps through a table of functions. The messages of plain reads and writes
 /// are nearly all, and go straight to `visitor`.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string_view>
 #include <vector>
 
@@ -10,6 +11,8 @@
 #include "replication/ring/ring.h"
 
 namespace kindred {
+
+class Collection;
 
 /// The reserved KeyRef::hint_for of a partition's round mark: where its reaping stands at this
 /// node.
@@ -105,6 +108,8 @@ inline constexpr uint16_t kExpireIfEarlier = 128;  // EXPIRE LT
 inline constexpr uint16_t kWantState = 256;
 // Beside kWantState: what a resolver makes of it in the outcome's value, if it makes one (COPY).
 inline constexpr uint16_t kWantResolved = 512;
+// Beside kWantState: Outcome::snapshot will do. Only reads have it, so it shares a write's bit.
+inline constexpr uint16_t kTakesSnapshot = 8;
 // kRead: the value holds a question (encode_question()), and the answer is wanted, not the state's
 // values. Who doesn't know this flag tells the full state.
 inline constexpr uint16_t kWantAnswer = 1024;
@@ -241,6 +246,9 @@ struct Outcome {
                 // one sibling where a resolver made one of those alive
   ClientContext context;                // kPut, kRemove
   std::vector<ReplicaReport> replicas;  // kExplain
+  /// kTakesSnapshot: a large collection that this node holds; `state` has its head then. Never
+  /// sent.
+  std::shared_ptr<const Collection> snapshot;
 };
 
 /// An outcome that is an error.

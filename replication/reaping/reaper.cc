@@ -4,6 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/core/deadlines.h"
+#include "replication/core/held_key.h"
 
 namespace kindred {
 
@@ -159,6 +160,7 @@ void Reaper::read_page(Now now) {
   range.entries_max = passes_[drive_.partition].is_dense ? kItemsMax : kPageEntriesMax;
   range.bytes_max = kPageBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   drive_.request = range.id;
   drive_.ends_us = now.mono_us + kAnswerWithinUs;
   core_.ports.read_range(range, range.id);
@@ -214,7 +216,7 @@ std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
     return std::nullopt;  // whoever reads the key puts it aside
   }
   core_.filter(entry.key, state);
-  const LiveMark mark = live_mark(state);
+  const LiveMark mark = live_mark(entry, state);
   if (!mark.written) {
     return std::nullopt;
   }

@@ -1,6 +1,7 @@
 // Copies that come back, and copies that begin.
 #include <algorithm>
 
+#include "replication/core/held_key.h"
 #include "replication/reaping/reaper.h"
 
 namespace kindred {
@@ -113,6 +114,7 @@ void Reaper::empty_one() {
   range.entries_max = kErasedAtOnce;
   range.bytes_max = kErasedBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   emptying_request_ = range.id;
   core_.ports.read_range(range, range.id);
 }
@@ -141,7 +143,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
       continue;
     }
     const uint64_t id = next_id();
-    const StoreStatus status = core_.commit(entry.key, live_mark(state), LiveMark{},
+    const StoreStatus status = core_.commit(entry.key, live_mark(entry, state), LiveMark{},
                                             std::string_view(), core_.config.durability, id, now);
     if (status == StoreStatus::kFailed) {
       return;  // as above

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/core/held_key.h"
 
 namespace kindred {
 
@@ -229,6 +230,10 @@ void RoundVoter::take_items(Task& call, Now now) {
     if (core_.has_layers() && core_.placed(key).partition != call.partition) {
       continue;  // split off since: this round is not its partition's
     }
+    if (const Collection* large = core_.large_keys.find(key); large != nullptr) {
+      take_item(call, index, large->outline(), now);
+      continue;
+    }
     State state;
     const LoadStatus status = core_.load(key, &state);
     if (status == LoadStatus::kLoaded) {
@@ -242,33 +247,39 @@ void RoundVoter::take_items(Task& call, Now now) {
   item_done(call, now);
 }
 
+/// Of a large collection that is in memory, `state` may be the outline.
 void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now) {
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundPart::kPrepare;
   const bool is_ignored = (is_vote && KINDRED_BUG(reap_ignores_digests)) ||
                           (!is_vote && KINDRED_BUG(reap_changed_copy));
-  const bool is_same = tree_digest(state) == item.digest || is_ignored;
+  const Collection* large = core_.large_keys.find(item.key.ref());
+  const LiveMark mark = large != nullptr ? live_mark(*large) : live_mark(state);
+  const bool is_same = mark.digest == item.digest || is_ignored;
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
   }
   if (is_vote) {
-    hold_item(call, index, state, now);
+    hold_item(call, index, state, mark, now);
   } else {
-    reap_item(call, index, state, now);
+    reap_item(call, index, state, mark, now);
   }
 }
 
 /// Stored once more: the vote says that the state is held as safely as writes are, and what is
 /// shown may still be on its way to the engine.
-void RoundVoter::hold_item(Task& call, size_t index, const State& state, Now now) {
+void RoundVoter::hold_item(Task& call, size_t index, const State& state, const LiveMark& mark,
+                           Now now) {
   const KeyRef key = call.items[index].key.ref();
-  const LiveMark mark = live_mark(state);
+  Collection* large = core_.large_keys.find(key);
   const uint64_t id = wait_for_key(call, index);
   const std::string_view record = core_.ports.encode(key, state);
   core_.budget.spend(BackgroundWork::kReaping,
                      BackgroundBudget::kBytesPerReapedKey + record.size());
   const StoreStatus status =
-      core_.commit(key, mark, mark, record, core_.config.durability, id, now);
+      large != nullptr
+          ? core_.commit_collection(key, *large, *large, core_.config.durability, id, now)
+          : core_.commit(key, mark, mark, record, core_.config.durability, id, now);
   if (status != StoreStatus::kPending) {
     table_.free(*table_.find(id));
     --call.open;
@@ -277,22 +288,27 @@ void RoundVoter::hold_item(Task& call, size_t index, const State& state, Now now
   call.agreed[index] = '\1';
 }
 
-void RoundVoter::reap_item(Task& call, size_t index, const State& state, Now now) {
+void RoundVoter::reap_item(Task& call, size_t index, const State& state, const LiveMark& mark,
+                           Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
   if (item.is_drop) {
-    const bool is_gone = core_.commit(key, live_mark(state), LiveMark{}, std::string_view(),
+    const bool is_gone = core_.commit(key, mark, LiveMark{}, std::string_view(),
                                       Durability::kMemory, 0, now) != StoreStatus::kFailed;
     core_.metrics.reaped_keys += is_gone && !state.never_written() ? 1 : 0;
     return;
   }
   State pruned = state;
-  if (!prune(pruned, call.in_use) || pruned.never_written()) {
+  Collection* large = core_.large_keys.find(key);
+  std::optional<Collection> of_large = large != nullptr ? std::optional(*large) : std::nullopt;
+  if (!(of_large ? of_large->prune(call.in_use) : prune(pruned, call.in_use)) ||
+      pruned.never_written()) {
     return;
   }
   const uint64_t id = wait_for_key(call, index);
   const StoreStatus status =
-      core_.commit_state(key, live_mark(state), pruned, core_.config.durability, id, now);
+      of_large ? core_.commit_collection(key, *large, *of_large, core_.config.durability, id, now)
+               : core_.commit_state(key, mark, pruned, core_.config.durability, id, now);
   if (status != StoreStatus::kPending) {
     table_.free(*table_.find(id));
     --call.open;

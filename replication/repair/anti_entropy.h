@@ -15,7 +15,7 @@ namespace kindred {
 /// owners once, a few at a time; and at once what an operator asks for.
 class AntiEntropy {
  public:
-  explicit AntiEntropy(ShardCore& core) : core_(core), exchanges_(core) {}
+  AntiEntropy(ShardCore& core, CatchUps& catch_ups) : core_(core), exchanges_(core, catch_ups) {}
 
   /// The time for the next cycle has come; one under way goes on instead.
   void start_cycle(Now now);
@@ -23,7 +23,9 @@ class AntiEntropy {
   void repair(uint16_t partition, RepairToken token, Now now);
   void tick(Now now);
   void on_peer_down(NodeId peer, Now now);
-  bool active() const { return exchanges_.running() > 0 || !waiting_.empty(); }
+  bool active() const {
+    return exchanges_.running() > 0 || exchanges_.has_ended() || !waiting_.empty();
+  }
 
   /// Calls a step of the exchanges and deals with those that it ended.
   template <typename Step>

@@ -19,8 +19,9 @@ constexpr uint64_t kRetryUs = 50'000;
 
 }  // namespace
 
-Departure::Departure(ShardCore& core, const Coordinator& coordinator)
+Departure::Departure(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator)
     : core_(core),
+      catch_ups_(catch_ups),
       coordinator_(coordinator),
       items_(core.config.shard_index, IdKind::kDeparture, core.config.id_seed),
       counter_(core.config.id_seed) {}
@@ -125,6 +126,8 @@ void Departure::read_page(uint16_t partition, Leaving& leaving, Now now) {
   FetchRange range = leaving.place.range(partition, next_id());
   range.entries_max = kDeparturePageEntriesMax;
   range.bytes_max = kDeparturePageBytesMax;
+  range.takes_outlines = std::ranges::all_of(
+      core_.holders(partition), [this](NodeId node) { return core_.sends_differences(node); });
   leaving.request = range.id;
   leaving.rounds = core_.rounds(partition);
   leaving.has_page = true;
@@ -186,6 +189,10 @@ void Departure::hand_over(Leaving& leaving, const RangeEntry& entry) {
   item.key.assign(entry.key);
   item.record = Value::kept(partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
   item.digest = digest(state);
+  if (entry.outlined != 0) {
+    item.record = Value::borrowed(kRecordLeftOut);
+    item.digest = entry.outlined;
+  }
   item.rounds = leaving.rounds;
   ++leaving.items_left;
   ++leaving.progress.keys;
@@ -200,7 +207,7 @@ void Departure::hand_over(Leaving& leaving, const RangeEntry& entry) {
   }
 }
 
-void Departure::on_fetch_reply(NodeId from, const FetchReply& reply) {
+void Departure::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   Item* item = items_.find(reply.id);
   if (item == nullptr) {
     return;
@@ -214,6 +221,14 @@ void Departure::on_fetch_reply(NodeId from, const FetchReply& reply) {
   }
   if (reply.digest == item->digest) {
     return holder_has(*item, from);
+  }
+  if (item->record.bytes() == kRecordLeftOut) {
+    return catch_ups_.invite(
+        item->key.ref(), from, now, [this, id = item->id, from](const CaughtUp& result, Now) {
+          if (Item* waited = items_.find(id); waited != nullptr) {
+            result.ok ? holder_has(*waited, from) : fail_page(waited->partition);
+          }
+        });
   }
   Replicate message;
   message.id = item->id;
@@ -298,7 +313,7 @@ bool Departure::erase(const RangeEntry& entry, Now now) {
     return true;
   }
   core_.filter(entry.key, state);
-  return core_.commit(entry.key, live_mark(state), LiveMark{}, std::string_view(),
+  return core_.commit(entry.key, live_mark(entry, state), LiveMark{}, std::string_view(),
                       Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 

@@ -11,6 +11,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/key_place.h"
+#include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
@@ -21,7 +22,7 @@ namespace kindred {
 class Departure {
  public:
   /// `coordinator` outlives this.
-  Departure(ShardCore& core, const Coordinator& coordinator);
+  Departure(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator);
 
   /// How far a copy has come; null where none of the partition is under way.
   struct Progress {
@@ -31,7 +32,7 @@ class Departure {
   const Progress* progress(uint16_t partition) const;
 
   void tick(Now now);
-  void on_fetch_reply(NodeId from, const FetchReply& reply);
+  void on_fetch_reply(NodeId from, const FetchReply& reply, Now now);
   void on_ack(NodeId from, const ReplicateAck& ack);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer);
@@ -88,6 +89,7 @@ class Departure {
   uint64_t next_id();
 
   ShardCore& core_;
+  CatchUps& catch_ups_;
   const Coordinator& coordinator_;
   OpTable<Item> items_;
   std::map<uint16_t, Leaving> leaving_;

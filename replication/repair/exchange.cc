@@ -25,8 +25,9 @@ bool is_before(const KeyRef& a, const KeyRef& b) {
 
 }  // namespace
 
-Exchanges::Exchanges(ShardCore& core)
+Exchanges::Exchanges(ShardCore& core, CatchUps& catch_ups)
     : core_(core),
+      catch_ups_(catch_ups),
       table_(core.config.shard_index, IdKind::kExchange, core.config.id_seed),
       keys_(core.config.shard_index, IdKind::kExchangedKey, core.config.id_seed) {}
 
@@ -250,6 +251,7 @@ void Exchanges::read_own(Exchange& exchange) {
   }
   range.entries_max = kOwnEntriesMax;
   range.bytes_max = kOwnBytesMax;
+  range.takes_outlines = core_.sends_differences(exchange.end.peer);
   exchange.is_waiting = true;
   exchange.own_rounds = core_.rounds(exchange.end.partition);
   core_.ports.read_range(range, exchange.id);
@@ -274,7 +276,7 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
       exchange->own_is_read = true;
       break;
     }
-    if (!compare(*exchange, entry)) {
+    if (!compare(*exchange, entry, now)) {
       return fail(*exchange);
     }
   }
@@ -288,14 +290,14 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
 }
 
 /// One of this side's keys against the peer's, both in their order. False where it is damaged.
-bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry) {
+bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     core_.quarantine(entry.key);
     return false;
   }
   core_.filter(entry.key, state);
-  const Digest mine = tree_digest(state);
+  const Digest mine = live_mark(entry, state).digest;
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
     const PeerKey& theirs = exchange.page[exchange.compared];
     if (!is_before(theirs.key.ref(), entry.key)) {
@@ -317,7 +319,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry) {
     ++exchange.compared;
   }
   if (digest == 0 && mine != 0 && !KINDRED_BUG(exchange_sends_nothing)) {
-    push(exchange, entry);
+    push(exchange, entry, now);
   }
   return true;
 }
@@ -343,18 +345,22 @@ void Exchanges::fetch_some(Exchange& exchange) {
     fetch.epoch = exchange.epoch;
     fetch.key = key.key.ref();
     fetch.full_state = true;
+    fetch.unless_large = core_.sends_differences(exchange.end.peer);
     count_bytes(exchange, kMessageBytes + fetch.key.key.size());
     core_.ports.send(exchange.end.peer, fetch);
   }
 }
 
 /// The peer lacks a key: it gets the state as it was read.
-void Exchanges::push(Exchange& exchange, const RangeEntry& entry) {
+void Exchanges::push(Exchange& exchange, const RangeEntry& entry, Now now) {
   ExchangedKey& key = keys_.make();
   key.exchange = exchange.id;
   key.key.assign(entry.key);
   key.is_repaired = true;
   ++exchange.open_keys;
+  if (entry.outlined != 0) {
+    return catch_up(key, exchange.end.peer, now);
+  }
   send_state(key, exchange, entry.record, exchange.own_rounds);
 }
 

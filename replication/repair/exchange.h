@@ -13,6 +13,7 @@
 #include "replication/entropy/descent.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/key_place.h"
+#include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
@@ -32,7 +33,7 @@ struct ExchangeEnd {
 /// docs/design/anti-entropy.md
 class Exchanges {
  public:
-  explicit Exchanges(ShardCore& core);
+  Exchanges(ShardCore& core, CatchUps& catch_ups);
 
   /// False where the copy here can't be compared now.
   bool start(uint16_t partition, NodeId peer, Now now);
@@ -92,6 +93,7 @@ class Exchanges {
     Round clean = 0;  // what that is clean for
     bool is_storing = false;
     bool is_sending = false;
+    bool is_catching_up = false;
     bool is_repaired = false;
     void reset() { *this = ExchangedKey{}; }
   };
@@ -103,16 +105,17 @@ class Exchanges {
   bool next_span(Exchange& exchange);
   void ask_digests(Exchange& exchange);
   void read_own(Exchange& exchange);
-  bool compare(Exchange& exchange, const RangeEntry& entry);
+  bool compare(Exchange& exchange, const RangeEntry& entry, Now now);
   void want_rest(Exchange& exchange);
   void fetch_some(Exchange& exchange);
-  void push(Exchange& exchange, const RangeEntry& entry);
+  void push(Exchange& exchange, const RangeEntry& entry, Now now);
   void send_state(ExchangedKey& key, Exchange& exchange, std::string_view record,
                   const Rounds& rounds);
   void merge_in(ExchangedKey& key, Exchange& exchange, const State& held, std::string_view record,
                 Now now);
+  void catch_up(ExchangedKey& key, NodeId peer, Now now);
   void key_came_on(ExchangedKey& key, Exchange& exchange, Now now);
-  void note_moving_states(Exchange& exchange);
+  void note_moving_states(Exchange& exchange, Now now);
   void fail(Exchange& exchange);
   void finish(Exchange& exchange, bool ok);
   bool usable(NodeId from, FetchStatus status);
@@ -126,6 +129,7 @@ class Exchanges {
   }
 
   ShardCore& core_;
+  CatchUps& catch_ups_;
   OpTable<Exchange> table_;
   OpTable<ExchangedKey> keys_;
   std::deque<uint64_t> queued_;  // those that wait for their turn, and some that don't any more

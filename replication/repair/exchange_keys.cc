@@ -16,13 +16,18 @@ constexpr uint64_t kSilenceUs = 5'000'000;  // without an answer an exchange is 
 void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   ExchangedKey* key = keys_.find(reply.id);
   Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
-  if (exchange == nullptr || exchange->end.peer != from || key->is_storing || key->is_sending) {
+  if (exchange == nullptr || exchange->end.peer != from || key->is_storing || key->is_sending ||
+      key->is_catching_up) {
     return;
   }
   count_bytes(*exchange, reply.record.size());
   core_.see_round(exchange->end.partition, reply.rounds.committed);
   if (!usable(from, reply.status) || !reply.has_record || !may_go_on(*exchange)) {
     return fail(*exchange);
+  }
+  if (reply.record == kRecordLeftOut ||
+      (core_.large_keys.find(key->key.ref()) != nullptr && core_.sends_differences(from))) {
+    return catch_up(*key, from, now);
   }
   key->clean = reply.rounds.clean;
   State held;
@@ -35,6 +40,21 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
     return core_.ports.load(key->key.ref(), key->id);
   }
   fail(*exchange);
+}
+
+void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
+  key.is_catching_up = true;
+  const auto then = [this, id = key.id](const CaughtUp& result, Now later) {
+    ExchangedKey* waited = keys_.find(id);
+    Exchange* exchange = waited != nullptr ? table_.find(waited->exchange) : nullptr;
+    if (exchange == nullptr) {
+      return;
+    }
+    count_bytes(*exchange, result.bytes);
+    waited->is_repaired = result.has_news || result.is_ahead;
+    result.ok&& may_go_on(*exchange) ? key_came_on(*waited, *exchange, later) : fail(*exchange);
+  };
+  catch_ups_.exchange(key.key.ref(), peer, CatchUps::Await::kBothCopies, now, then);
 }
 
 void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -168,7 +188,7 @@ void Exchanges::tick(Now now) {
     }
     const bool is_held = exchange->is_waiting || exchange->open_keys > 0;
     if (is_held && now.mono_us > exchange->heard_us + kSilenceUs) {
-      note_moving_states(*exchange);
+      note_moving_states(*exchange, now);
     }
     if (is_held && now.mono_us > exchange->heard_us + kSilenceUs) {
       fail(*exchange);
@@ -178,13 +198,14 @@ void Exchanges::tick(Now now) {
   }
 }
 
-/// A large state comes in parts, and is heard of only when it is whole.
-void Exchanges::note_moving_states(Exchange& exchange) {
+/// A large state comes in parts, and is heard of only when it is whole. A catch-up ends by itself.
+void Exchanges::note_moving_states(Exchange& exchange, Now now) {
   exchange.heard_us =
       std::max(exchange.heard_us, core_.page_moved_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {
-    if (keys_.find(id)->exchange == exchange.id) {
-      exchange.heard_us = std::max(exchange.heard_us, core_.large.moved_us(id));
+    if (const ExchangedKey& key = *keys_.find(id); key.exchange == exchange.id) {
+      exchange.heard_us =
+          std::max(exchange.heard_us, key.is_catching_up ? now.mono_us : core_.large.moved_us(id));
     }
   }
 }

@@ -299,6 +299,9 @@ void Fill::merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry
     fill.failed = true;
     return;
   }
+  if (entry.is_left_out()) {
+    return catch_up(fill, entry.key, now);
+  }
   State held;
   const LoadStatus status = core_.load(entry.key, &held);
   if (status == LoadStatus::kLoaded) {
@@ -317,6 +320,25 @@ void Fill::merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry
   load.record = Value::kept(entry.record);
   ++fill.stores_waiting;
   core_.ports.load(load.ref, id);
+}
+
+void Fill::catch_up(PartitionFill& fill, const KeyRef& key, Now now) {
+  ++fill.stores_waiting;
+  const Origin origin{key.partition, fill.number};
+  catch_ups_.pull(key, fill.progress.source, now,
+                  [this, origin](const CaughtUp& result, Now later) {
+                    core_.budget.spend(BackgroundWork::kTransfers, result.bytes);
+                    PartitionFill* waited = find(origin);
+                    if (waited == nullptr) {
+                      return;
+                    }
+                    waited->progress.bytes += result.bytes;
+                    waited->failed = waited->failed || !result.ok;
+                    waited->is_source_whole = waited->is_source_whole && result.is_whole;
+                    if (--waited->stores_waiting == 0) {
+                      page_done(origin.partition, *waited, later);
+                    }
+                  });
 }
 
 void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const State& held,

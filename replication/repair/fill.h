@@ -9,6 +9,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_place.h"
+#include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
@@ -18,7 +19,8 @@ namespace kindred {
 /// epoch count.
 class Fill {
  public:
-  explicit Fill(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
+  Fill(ShardCore& core, CatchUps& catch_ups)
+      : core_(core), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
   /// How far a copy has come; null where none of the partition is under way.
   struct Progress {
@@ -83,6 +85,7 @@ class Fill {
   void start(uint16_t partition, Now now);
   void ask(uint16_t partition, PartitionFill& fill, Now now);
   void merge_entry(uint16_t partition, PartitionFill& fill, const RangeEntry& entry, Now now);
+  void catch_up(PartitionFill& fill, const KeyRef& key, Now now);
   void merge_into(uint16_t partition, PartitionFill& fill, const KeyRef& key, const State& held,
                   std::string_view record, Now now);
   void page_done(uint16_t partition, PartitionFill& fill, Now now);
@@ -92,6 +95,7 @@ class Fill {
   PartitionFill* find(Origin origin);
 
   ShardCore& core_;
+  CatchUps& catch_ups_;
   std::map<uint16_t, PartitionFill> fills_;
   std::map<uint64_t, Origin> stores_;  // by token
   std::map<uint64_t, WaitingLoad> loads_;

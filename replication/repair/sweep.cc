@@ -80,6 +80,7 @@ void Sweep::read(Now now) {
   range.entries_max = kSweepPageEntriesMax;
   range.bytes_max = kSweepPageBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   request_ = range.id;
   core_.ports.read_range(range, range.id);
 }

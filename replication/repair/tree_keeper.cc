@@ -1,5 +1,6 @@
 #include "replication/repair/tree_keeper.h"
 
+#include "replication/core/held_key.h"
 #include "replication/core/op_table.h"
 
 namespace kindred {
@@ -94,6 +95,7 @@ void TreeKeeper::read(Now now) {
   range.entries_max = kBuildPageEntriesMax;
   range.bytes_max = kBuildPageBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   request_ = range.id;
   asked_us_ = now.mono_us;
   tree.building()->begin_page();
@@ -124,7 +126,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       return;
     }
     core_.filter(entry.key, state);
-    tree.building()->add({entry.key.slot, entry.key.hash}, tree_digest(state));
+    tree.building()->add({entry.key.slot, entry.key.hash}, live_mark(entry, state).digest);
   }
   if (done) {
     tree.building()->end_last_page();

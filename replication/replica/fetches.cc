@@ -19,9 +19,9 @@ namespace kindred {
   if (message.ended_ms != 0 && core_.tell_end(message.key, message.ended_ms, now) != 0) {
     return fail_fetch(from, message.id, FetchStatus::kBehind);
   }
-  if (const Collection* large = message.full_state ? nullptr : core_.large_keys.find(message.key);
-      large != nullptr) [[unlikely]] {
-    return tell_digest(from, message, large->digest());
+  if (const Collection* large = core_.large_keys.find(message.key);
+      large != nullptr && (!message.full_state || message.unless_large)) [[unlikely]] {
+    return answer_of_large(from, message, *large);
   }
   State state;
   const LoadStatus status = core_.load(message.key, &state);
@@ -53,11 +53,24 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
   core_.ports.send(from, reply);
 }
 
+[[gnu::noinline]] void Replica::answer_of_large(NodeId from, const Fetch& message,
+                                                const Collection& large) {
+  FetchReply reply = begin_reply(message);
+  reply.digest = large.digest();
+  reply.has_record = message.full_state;
+  reply.record = message.full_state ? kRecordLeftOut : std::string_view();
+  core_.ports.send(from, reply);
+}
+
 void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
-  if (!message.full_state) {
-    if (state.siblings.size() >= core_.config.large_elements_min) [[unlikely]] {
-      core_.keep_if_large(message.key, state);  // or each read would load all of it
+  if (state.siblings.size() >= core_.config.large_elements_min &&
+      (!message.full_state || message.unless_large)) [[unlikely]] {
+    // It is kept, or each read would load all of it.
+    if (const Collection* large = core_.keep_if_large(message.key, state); large != nullptr) {
+      return answer_of_large(from, message, *large);
     }
+  }
+  if (!message.full_state) {
     return tell_digest(from, message, digest(state));
   }
   FetchReply reply = begin_reply(message);
@@ -162,6 +175,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
   task.kind = Task::Kind::kRange;
   task.from = from;
   task.range = message;
+  task.range.takes_outlines = !message.values_wanted || core_.sends_differences(from);
   task.rounds = core_.rounds(message.partition);
   task.record = Value::copied(message.after_key);
   task.range.after_key = task.record.bytes();

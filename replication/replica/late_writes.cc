@@ -38,7 +38,7 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
   late.bytes += late.writes.back().size_bytes();
 }
 
-/// Who sent the write sends the full state then, as to any copy that has to be asked once more.
+/// Who sent the write sends it again then, as to any copy that has to be asked once more.
 void LateWrites::refuse(NodeId from, MessageId id) {
   ReplicateAck ack;
   ack.id = id;
@@ -61,7 +61,33 @@ void LateWrites::ask(Key& key, Now now) {
   key.asked_as = fetch.id;
   key.asked_us = now.mono_us;
   ++key.times;
-  core_.ports.send(key.source, fetch);
+  key.is_catching_up = core_.sends_differences(key.source);
+  if (!key.is_catching_up) {
+    return core_.ports.send(key.source, fetch);
+  }
+  catch_ups_.pull(fetch.key, key.source, now,
+                  [this, hash = fetch.key.hash, id = fetch.id](const CaughtUp& result, Now later) {
+                    on_caught_up(hash, id, result, later);
+                  });
+}
+
+void LateWrites::on_caught_up(uint64_t key_hash, MessageId id, const CaughtUp& result, Now now) {
+  const auto place = keys_.find(key_hash);
+  if (place == keys_.end() || place->second.asked_as != id) {
+    return;
+  }
+  const auto node = keys_.extract(place);
+  const Key& late = node.mapped();
+  result.ok&& result.head.context.vector_covers(late.basis) ? store_all(late, now)
+                                                            : refuse_all(late);
+}
+
+void LateWrites::store_all(const Key& key, Now now) {
+  again_[key.key.hash()] = key.times;
+  for (const KeptWrite& write : key.writes) {
+    store_(write.from, write.message(), now);
+  }
+  again_.erase(key.key.hash());
 }
 
 /// The sender may have it no more, after a flush for one: asking again would not help.
@@ -91,12 +117,7 @@ void LateWrites::on_reply(NodeId from, const FetchReply& reply, Now now) {
     state.durability = core_.config.durability;
     state.is_repair = true;
     replica_.on_replicate(from, state, now);
-    again_[node.key()] = late.times;
-    for (const KeptWrite& write : late.writes) {
-      store_(write.from, write.message(), now);
-    }
-    again_.erase(node.key());
-    return;
+    return store_all(late, now);
   }
 }
 
@@ -118,7 +139,7 @@ void LateWrites::on_peer_down(NodeId peer) {
 
 void LateWrites::tick(Now now) {
   drop_if([&](const Key& late) {
-    return now.mono_us >= late.asked_us + kPatienceUs &&
+    return !late.is_catching_up && now.mono_us >= late.asked_us + kPatienceUs &&
            now.mono_us >= core_.patient_until_us(late.asked_as);
   });
 }

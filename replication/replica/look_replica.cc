@@ -28,13 +28,14 @@ bool are_of_one_partition(KeyLoads::Keys keys) {
 
 }  // namespace
 
-LookReplica::LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns)
+LookReplica::LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
+                         CatchUps& catch_ups)
     : core_(core),
       replica_(replica),
       loads_(loads),
       turns_(turns),
       writes_(core.config.shard_index, IdKind::kLookedWrite, core.config.id_seed),
-      late_(core, replica,
+      late_(core, replica, catch_ups,
             [this](NodeId from, const LookedWrite& message, Now now) {
               on_write(from, message, now);
             }),
@@ -145,7 +146,9 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
   boost::container::small_vector<LookReply::Held, 1> told(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     told[i].is_same = held[i].digest() == asked.digests[i];
-    if (!told[i].is_same && !held[i].state.never_written()) {
+    if (!told[i].is_same && held[i].large != nullptr && core_.sends_differences(asked.from)) {
+      told[i].record = kRecordLeftOut;
+    } else if (!told[i].is_same && !held[i].state.never_written()) {
       records.reserve(keys.size());
       held[i].take_full_state();
       const std::string_view record = core_.ports.encode(keys[i], held[i].state);

@@ -20,7 +20,8 @@ namespace kindred {
 /// and the writes that follow them (docs/design/read-modify-writes.md).
 class LookReplica {
  public:
-  LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns);
+  LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
+              CatchUps& catch_ups);
 
   void on_look(NodeId from, const Look& message, Now now);
   void on_write(NodeId from, const LookedWrite& message, Now now);

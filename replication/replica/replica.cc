@@ -100,6 +100,9 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
     ack.status = AckStatus::kOverloaded;
     return acknowledge(from, ack);
   }
+  if (Collection* large = core_.large_keys.find(message.key); large != nullptr) [[unlikely]] {
+    return apply_to_large(from, message, *large, now);
+  }
   State held;
   const LoadStatus status =
       is_hint ? core_.load_hint(message.key, &held) : core_.load(message.key, &held);
@@ -222,6 +225,23 @@ StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incomi
   return core_.commit_state(key, before, merge(held, incoming.state), durability, token, now);
 }
 
+StoreStatus Replica::merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
+                              std::string_view record, Durability durability, StoreToken token,
+                              Now now) {
+  if (held.large != nullptr && held.large->is_replaced_by(incoming.state)) {
+    return core_.commit_state(key, held.mark(), merge(held.state, incoming.state),
+                              durability_of(durability), token, now);
+  }
+  if (held.large != nullptr && held.large->takes(incoming.state)) {
+    Collection merged = *held.large;
+    merge_into(&merged, incoming.state);
+    return core_.commit_collection(key, *held.large, std::move(merged), durability_of(durability),
+                                   token, now);
+  }
+  held.take_full_state();
+  return merge_in(key, held.state, incoming, record, durability, token, now);
+}
+
 std::optional<Dot> Replica::missing_basis(const LookedWrite& write, size_t index,
                                           const HeldKey& held) {
   const CausalContext& known = held.state.context;
@@ -243,14 +263,12 @@ StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const K
                                  HeldKey& held, const Incoming& incoming, StoreToken token,
                                  Now now) {
   if (write.follows.empty() || write.follows[index] == 0 || missing_basis(write, index, held)) {
-    held.take_full_state();
-    return merge_in(key, held.state, incoming, write.entries[index].record, write.durability, token,
-                    now);
+    return merge_in(key, held, incoming, write.entries[index].record, write.durability, token, now);
   }
   const State& change = incoming.state;
   const Dot& dot = write.dot;
   const Durability durability = durability_of(write.durability);
-  if (held.large != nullptr && held.large->takes(change)) {
+  if (held.large != nullptr && Collection::is_change(change) && held.large->takes(change)) {
     return core_.commit_change(key, *held.large, change, dot, durability, token, now);
   }
   held.take_full_state();
@@ -289,6 +307,29 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
     task.key.assign(message.key);
   }
   end_store(task, status, ack);
+}
+
+[[gnu::noinline]] void Replica::apply_to_large(NodeId from, const Replicate& message,
+                                               Collection& large, Now now) {
+  Incoming incoming;
+  if (!take_in(from, message, &incoming, now)) {
+    return;
+  }
+  HeldKey held{large.head(), &large};
+  ReplicateAck ack = ack_of(message, held.state);
+  ack.status = held_status(message.key.partition);
+  ack.highest = std::max(held.highest_dot(), core_.told(message.key));
+  if (!includes(held.state, incoming.state)) {
+    core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
+                            now);
+  }
+  Task& task = table_.make();
+  task.kind = Task::Kind::kStoring;
+  task.from = from;
+  task.key.assign(message.key);
+  end_store(task,
+            merge_in(message.key, held, incoming, message.record, message.durability, task.id, now),
+            ack);
 }
 
 /// A hint is merged with the one that is there for the same target. `held` is as it lies in the
@@ -421,6 +462,14 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   table_.free(*task);
 }
 
+void Replica::on_large_loaded(uint64_t id, Now now) {
+  if (Task* task = table_.find(id); task != nullptr) {
+    task->kind == Task::Kind::kFetch ? on_fetch(task->from, task->fetch, now)
+                                     : on_replicate(task->from, task->replicate, now);
+    table_.free(*task);
+  }
+}
+
 void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done) {
   Task* task = table_.find(id);
   if (task == nullptr) {
@@ -455,11 +504,14 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
       if (!core_.ports.decode(entry.key, entry.record, &state)) {
         continue;  // read_range reports damaged records by quarantining them
       }
-      for (Sibling& sibling : state.siblings) {
-        sibling.value = Value{};
-      }
+      strip_for_scan(entry, &state);
       records.emplace_back(core_.ports.encode(entry.key, state));
       stripped.push_back(RangeEntry{entry.key, records.back()});
+    }
+    reply.entries = stripped;
+  } else if (task->range.takes_outlines) {
+    for (const RangeEntry& entry : entries) {
+      stripped.push_back({entry.key, entry.outlined != 0 ? kRecordLeftOut : entry.record});
     }
     reply.entries = stripped;
   }

@@ -22,6 +22,8 @@ class Replica {
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
+  /// In its place, where the key is a large collection in memory by now.
+  void on_large_loaded(uint64_t id, Now now);
   void on_hints_read(uint64_t id, LoadStatus status, const State& state);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
@@ -57,6 +59,10 @@ class Replica {
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
+  /// The same where the copy may hold a large collection: of that only what changes is stored.
+  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
+                                     std::string_view record, Durability durability,
+                                     StoreToken token, Now now);
   /// The same of an entry of a write, which may be a change of a large collection.
   [[nodiscard]] StoreStatus store_entry(const LookedWrite& write, size_t index, const KeyRef& key,
                                         HeldKey& held, const Incoming& incoming, StoreToken token,
@@ -87,6 +93,7 @@ class Replica {
   };
 
   void apply(NodeId from, const Replicate& message, const State& held, Now now);
+  void apply_to_large(NodeId from, const Replicate& message, Collection& large, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
@@ -100,6 +107,7 @@ class Replica {
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
   void tell_digest(NodeId from, const Fetch& message, Digest digest);
+  void answer_of_large(NodeId from, const Fetch& message, const Collection& large);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
   /// Null where too many are under way already: the asker has been told then.
   Task* begin_fetch(NodeId from, const Fetch& message);

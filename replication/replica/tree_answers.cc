@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "replication/core/held_key.h"
 #include "replication/entropy/descent.h"
 
 namespace kindred {
@@ -86,6 +87,7 @@ void TreeAnswers::on_key_digests_fetch(NodeId from, const KeyDigestsFetch& messa
   range.entries_max = std::clamp<uint32_t>(message.entries_max, 1, kAnswerPageEntriesMax);
   range.bytes_max = kAnswerPageBytesMax;
   range.values_wanted = false;
+  range.takes_outlines = true;
   core_.ports.read_range(range, reading.id);
 }
 
@@ -113,7 +115,7 @@ void TreeAnswers::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry
       break;
     }
     core_.filter(entry.key, state);
-    digests_.push_back({entry.key, tree_digest(state)});
+    digests_.push_back({entry.key, live_mark(entry, state).digest});
   }
   if (reply.status == FetchStatus::kOk) {
     reply.entries = digests_;

@@ -34,16 +34,18 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       loads_(core_),
       turns_(core_),
       replica_(core_),
-      look_replica_(core_, replica_, loads_, turns_),
-      coordinator_(core_, replica_, loads_, turns_, look_replica_.proposals()),
-      fill_(core_),
-      departure_(core_, coordinator_),
+      catch_ups_(core_, replica_, loads_),
+      difference_answers_(core_, replica_, loads_, catch_ups_),
+      look_replica_(core_, replica_, loads_, turns_, catch_ups_),
+      coordinator_(core_, replica_, loads_, turns_, look_replica_.proposals(), catch_ups_),
+      fill_(core_, catch_ups_),
+      departure_(core_, catch_ups_, coordinator_),
       handoff_(core_, replica_),
       scanner_(core_),
       sweep_(core_),
       tree_keeper_(core_, sweep_),
       tree_answers_(core_),
-      anti_entropy_(core_),
+      anti_entropy_(core_, catch_ups_),
       reaper_(core_),
       waits_(core_, loads_),
       expiry_(core_) {}
@@ -249,6 +251,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return coordinator_.batches().on_stored(token, ok, now);
     case IdKind::kLookedWrite:
       return look_replica_.on_stored(token, ok, now);
+    case IdKind::kCatchUp:
+      return catch_ups_.on_stored(token, ok, now);
     case IdKind::kCeiling:
       return core_.on_ceilings_stored(token, ok);
     case IdKind::kProposal:
@@ -347,6 +351,7 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kExpiry:
     case IdKind::kProposal:
     case IdKind::kCeiling:
+    case IdKind::kCatchUp:
       return;  // they load nothing by themselves
   }
 }
@@ -408,6 +413,9 @@ void Shard::found_corrupt(const KeyRef& key) {
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
+  if (std::ranges::any_of(entries, &RangeEntry::is_left_out)) [[unlikely]] {
+    return ok ? fill_in_outline(token, entries, done, now) : range_read(token, ok, {}, done, now);
+  }
   if (!all_readable(entries)) {
     ok = false;
     entries = {};
@@ -448,6 +456,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kLateWrite:
     case IdKind::kProposal:
     case IdKind::kCeiling:
+    case IdKind::kCatchUp:
       return;  // they read no ranges here
   }
 }
@@ -458,7 +467,9 @@ void Shard::tick(Now now) {
     core_.reckon_with_clock(now);
   }
   core_.budget.tick(now.mono_us);
-  core_.large_keys.keep_within(core_.config.large_bytes_max);
+  core_.trim_large_keys();
+  catch_ups_.tick(now);
+  difference_answers_.tick(now);
   look_replica_.late_writes().tick(now);
   look_replica_.proposals().tick(now);
   turns_.tick(now);
@@ -498,7 +509,8 @@ bool Shard::needs_tick() const {
          !coordinator_.idle() || look_replica_.proposals().size() != 0 || !scanner_.idle() ||
          fill_.active() || departure_.active() || sweep_.active() || handoff_.active() ||
          tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
-         core_.large_keys.may_have_grown() || (core_.has_cluster() && reaper_.active());
+         catch_ups_.active() || difference_answers_.active() || core_.large_keys.needs_care() ||
+         (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.

@@ -24,6 +24,7 @@
 #include "replication/repair/handoff.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
+#include "replication/replica/difference_answers.h"
 #include "replication/replica/look_replica.h"
 #include "replication/replica/look_turns.h"
 #include "replication/replica/replica.h"
@@ -194,15 +195,12 @@ class Shard {
   size_t operations_in_flight() const {
     return coordinator_.in_flight() + replica_.in_flight() + look_replica_.in_flight();
   }
-  /// All that the shard holds in memory of the key, in place of what the engine has; false where
-  /// that is nothing.
-  [[nodiscard]] bool current_state(const KeyRef& key, State* state) {
-    const Collection* large = core_.large_keys.find(key);
-    if (large != nullptr) {
-      *state = large->full_state();
-    }
-    return large != nullptr;
-  }
+  /// What a load found, where another thread has made a collection of it. It is kept in memory
+  /// unless a flush made some of it dead.
+  void keep_large(const KeyRef& key, const Collection& collection);
+  /// In place of loaded(), where the key is a large collection in memory: that is newer than what
+  /// an engine shows. False, and nothing was done, where it is not.
+  [[nodiscard]] bool loaded_in_memory(StoreToken token, const KeyRef& key, Now now);
   /// No stamp at or below this will be issued once a flush at it is installed.
   Stamp highest_stamp() const { return core_.clock.highest(); }
 
@@ -230,6 +228,9 @@ class Shard {
   void receive_one(NodeId from, const Votes& message, Now now);
   void receive_one(NodeId from, const Await& message, Now now);
   void receive_one(NodeId from, const Wake& message, Now now);
+  void receive_one(NodeId from, const DifferenceFetch& message, Now now);
+  void receive_one(NodeId from, const DifferenceReply& message, Now now);
+  void fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done, Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   [[nodiscard]] bool place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
@@ -244,6 +245,8 @@ class Shard {
   KeyLoads loads_;
   LookTurns turns_;
   Replica replica_;
+  CatchUps catch_ups_;
+  DifferenceAnswers difference_answers_;
   LookReplica look_replica_;
   Coordinator coordinator_;
   Fill fill_;

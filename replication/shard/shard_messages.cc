@@ -34,7 +34,7 @@ void Shard::receive_one(NodeId from, const Fetch& message, Now now) {
 
 void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
   if (TableId::kind_of(message.id) == IdKind::kDeparture) {
-    departure_.on_fetch_reply(from, message);
+    departure_.on_fetch_reply(from, message, now);
   } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
     anti_entropy_.step(now,
                        [&](Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
@@ -145,6 +145,14 @@ void Shard::receive_one(NodeId from, const Await& message, Now now) {
 
 void Shard::receive_one(NodeId, const Wake& message, Now) {
   core_.ports.wake(message.id);
+}
+
+void Shard::receive_one(NodeId from, const DifferenceFetch& message, Now now) {
+  difference_answers_.on_fetch(from, message, now);
+}
+
+void Shard::receive_one(NodeId from, const DifferenceReply& message, Now now) {
+  catch_ups_.on_reply(from, message, now);
 }
 
 }  // namespace kindred

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <boost/container/flat_set.hpp>
 #include <cstring>
 #include <iterator>
 
@@ -74,23 +75,25 @@ bool Collection::suits(const State& state, size_t elements_min) {
       return false;
     }
   }
+  return suits(type);
+}
+
+bool Collection::suits(uint8_t type) {
   return type == kTypeHash || type == kTypeSet || type == kTypeSortedSet || type == kTypeList ||
          type == kTypeStream;
 }
 
-Collection::Collection(const State& state) {
-  State owned = state;
-  owned.own();
-  head_.context = owned.context;
-  head_.floor = owned.floor;
+Collection::Collection(State state) {
+  state.own();
+  head_.context = state.context;
+  head_.floor = state.floor;
   std::vector<const Sibling*> all;
   std::vector<const Sibling*> elements;
-  all.reserve(owned.siblings.size());
-  elements.reserve(owned.siblings.size());
-  for (Sibling& sibling : owned.siblings) {
+  all.reserve(state.siblings.size());
+  elements.reserve(state.siblings.size());
+  for (Sibling& sibling : state.siblings) {
     value_bytes_ += sibling.value.size();
-    sum_ += digest_of(sibling.dot);
-    const Sibling* kept = &siblings_.emplace_back(std::move(sibling));
+    const Sibling* kept = new SharedElement(std::move(sibling));
     all.push_back(kept);
     (kept->type == kTypeEnd ? ends_ : elements).push_back(kept);
   }
@@ -132,8 +135,9 @@ bool Collection::has_place(const Sibling& element) const {
 }
 
 Digest Collection::digest() const {
-  return size() < kManyElements ? kindred::digest(full_state())
-                                : digest_of_many(head_.context, head_.floor, sum_);
+  return size() < kManyElements
+             ? kindred::digest(full_state())
+             : digest_of_many(head_.context, head_.floor, by_dot_.sum_before(size()));
 }
 
 Dot Collection::highest_dot() const {
@@ -145,6 +149,27 @@ State Collection::full_state() const {
   state.siblings.reserve(size());
   by_dot_.visit(0, [&state](const Sibling& sibling) {
     state.siblings.push_back(sibling);
+    return true;
+  });
+  return state;
+}
+
+State Collection::outline() const {
+  State state = head_;
+  const size_t skipped = size() - std::min(size(), kOutlinedElements + ends_.size());
+  auto& siblings = state.siblings;
+  siblings.reserve(1 + kOutlinedElements + 2 * ends_.size());
+  if (skipped > 0) {
+    siblings.push_back(*by_dot_.at(0));
+    for (const Sibling* end : ends_) {
+      if (end->dot > siblings.front().dot && end->dot < by_dot_.at(skipped)->dot) {
+        siblings.push_back(*end);
+      }
+    }
+    std::sort(siblings.begin(), siblings.end(), DotOrder::stands_before);
+  }
+  by_dot_.visit(skipped, [&siblings](const Sibling& sibling) {
+    siblings.push_back(sibling);
     return true;
   });
   return state;
@@ -170,12 +195,19 @@ bool Collection::is_over(uint64_t now_ms) const {
   return ended_ms != 0 && stamp_unix_ms(newest) < ended_ms;
 }
 
-bool Collection::takes(const State& change) const {
-  return is_change(change) &&
-         std::all_of(
-             change.siblings.begin(), change.siblings.end(), [this](const Sibling& sibling) {
-               return sibling.is_register && (sibling.type == type_ || sibling.type == kTypeEnd);
-             });
+bool Collection::takes(const State& state) const {
+  return std::ranges::all_of(state.siblings, [this](const Sibling& sibling) {
+    return sibling.is_register &&
+           (sibling.type == type_ || sibling.type == kTypeEnd || !is_news(sibling.dot));
+  });
+}
+
+bool Collection::is_replaced_by(const State& state) const {
+  const bool knows_all =
+      includes_context(state.context, head_.context) || KINDRED_BUG(large_replaced_unseen);
+  return (knows_all || state.floor > highest_dot()) &&
+         std::ranges::none_of(state.siblings,
+                              [this](const Sibling& one) { return find(one.dot) != nullptr; });
 }
 
 const Sibling* Collection::find(const Dot& dot) const {
@@ -203,21 +235,13 @@ bool Collection::has_other(const Sibling& element) const {
   return first < by_place_.size() && place_of(*by_place_.at(first)) == place;
 }
 
-const Sibling* Collection::add(const Sibling& sibling) {
-  Sibling* kept = nullptr;
-  if (free_.empty()) {
-    kept = &siblings_.emplace_back(sibling);
-  } else {
-    kept = free_.back();
-    free_.pop_back();
-    *kept = sibling;
-  }
-  kept->value.own();  // it may lie in a message
+const Sibling* Collection::add(Sibling sibling) {
+  sibling.value.own();  // it may lie in a message
+  const Sibling* kept = new SharedElement(std::move(sibling));
   value_bytes_ += kept->value.size();
-  sum_ += digest_of(kept->dot);
   by_dot_.insert(kept);
   if (kept->type == kTypeEnd) {
-    ends_.push_back(kept);
+    ends_.insert(std::ranges::upper_bound(ends_, kept->dot, {}, &Sibling::dot), kept);
     return kept;
   }
   hidden_ += has_other(*kept) ? 1 : 0;
@@ -236,8 +260,6 @@ const Sibling* Collection::add(const Sibling& sibling) {
 void Collection::remove(const Sibling* sibling) {
   loaded_left_ -= loaded_left_ > 0 && sibling->dot <= loaded_until_ ? 1 : 0;
   value_bytes_ -= sibling->value.size();
-  sum_ -= digest_of(sibling->dot);
-  by_dot_.erase(sibling);
   if (sibling->type == kTypeEnd) {
     ends_.erase(std::find(ends_.begin(), ends_.end(), sibling));
   } else {
@@ -250,9 +272,30 @@ void Collection::remove(const Sibling* sibling) {
     hidden_ -= has_other(*sibling) ? 1 : 0;
     std::erase(lent_, sibling);
   }
-  auto* place = const_cast<Sibling*>(sibling);
-  place->value = Value{};
-  free_.push_back(place);
+  by_dot_.erase(sibling);  // last, as it may be gone then
+}
+
+void Collection::join_head(const State& other, std::vector<Dot>* removed) {
+  head_.context.join(other.context);
+  if (other.floor <= head_.floor) {
+    return;
+  }
+  head_.floor = other.floor;
+  while (size() > 0 && by_dot_.at(0)->dot < head_.floor) {
+    if (removed != nullptr) {
+      removed->push_back(by_dot_.at(0)->dot);
+    }
+    remove(by_dot_.at(0));
+  }
+}
+
+bool Collection::prune(std::span<const ActorId> in_use) {
+  boost::container::flat_set<ActorId> kept(in_use.begin(), in_use.end());
+  by_dot_.visit(0, [&kept](const Sibling& sibling) {
+    kept.insert(sibling.dot.actor);
+    return true;
+  });
+  return kindred::prune(head_, std::vector<ActorId>(kept.begin(), kept.end()));
 }
 
 Collection::Joined Collection::join(const State& change) {
@@ -264,19 +307,12 @@ Collection::Joined Collection::join(const State& change) {
       joined.removed.push_back(dot);
     }
   }
-  if (change.floor > head_.floor) {
-    head_.floor = change.floor;
-    while (size() > 0 && by_dot_.at(0)->dot < head_.floor) {
-      joined.removed.push_back(by_dot_.at(0)->dot);
-      remove(by_dot_.at(0));
-    }
-  }
   for (const Sibling& sibling : change.siblings) {
-    if (!head_.context.covers(sibling.dot) && !(sibling.dot < head_.floor)) {
+    if (is_news(sibling.dot) && !(sibling.dot < change.floor)) {
       joined.added.push_back(add(sibling));
     }
   }
-  head_.context.join(change.context);
+  join_head(change, &joined.removed);
   return joined;
 }
 

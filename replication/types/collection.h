@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <string_view>
 #include <vector>
 
@@ -14,18 +13,21 @@ namespace kindred {
 
 /// In the order of their dots.
 struct DotOrder {
+  static constexpr bool kIsPrimary = true;
   static uint64_t key(const Sibling& element) { return element.dot.stamp; }
   static bool stands_before(const Sibling& a, const Sibling& b) { return a.dot < b.dot; }
 };
 
 /// In the order of walk_place(), those of one name side by side, the newest first.
 struct NameOrder {
+  static constexpr bool kIsPrimary = false;
   static uint64_t key(const Sibling& element);
   static bool stands_before(const Sibling& a, const Sibling& b);
 };
 
 /// As the type has them: members by score, a list's elements by place, a stream's entries by id.
 struct TypeOrder {
+  static constexpr bool kIsPrimary = false;
   uint8_t type = kTypeString;
   uint64_t key(const Sibling& element) const;
   bool stands_before(const Sibling& a, const Sibling& b) const;
@@ -33,14 +35,16 @@ struct TypeOrder {
 
 /// A key of many elements, as a node has it in memory: what a State says, where an element is found
 /// and changed in a time that hardly grows with their number (docs/design/large-collections.md).
+/// A copy is a snapshot: it takes O(1), and another thread may read and change it.
 class Collection {
  public:
   /// Whether a state can be one: elements of one type, `elements_min` at least.
   [[nodiscard]] static bool suits(const State& state, size_t elements_min);
+  [[nodiscard]] static bool suits(uint8_t type);
   /// Of a state that suits.
-  explicit Collection(const State& state);
-  Collection(const Collection&) = delete;
-  Collection& operator=(const Collection&) = delete;
+  explicit Collection(State state);
+  /// One that was never written, for a type that suits.
+  explicit Collection(uint8_t type) : type_(type), by_place_(TypeOrder{type}) {}
 
   uint8_t type() const { return type_; }
   /// Context and floor, without siblings.
@@ -51,7 +55,7 @@ class Collection {
   uint64_t value_bytes() const { return value_bytes_; }
   /// About what all of it takes in memory, with what is kept of elements that have gone.
   size_t memory_bytes() const {
-    return siblings_.size() * kBytesAnElement +
+    return size() * kBytesAnElement +
            (loaded_left_ > 0 ? std::max(loaded_bytes_, value_bytes_) : value_bytes_);
   }
   /// The same as of the state.
@@ -59,6 +63,10 @@ class Collection {
   [[nodiscard]] Dot highest_dot() const;
   /// All of it as a state.
   [[nodiscard]] State full_state() const;
+  /// The head, the ends, the oldest element and the few newest. That tells the key's type, and
+  /// until when it lives. It is never stored, or merged: the other elements would count as removed.
+  [[nodiscard]] State outline() const;
+  static constexpr size_t kOutlinedElements = 16;
   /// The ends alone, as siblings.
   const std::vector<const Sibling*>& ends() const { return ends_; }
   /// Whether an end has come: then there may be dead elements among the others.
@@ -68,8 +76,11 @@ class Collection {
 
   /// What a change of it carries: see join().
   [[nodiscard]] static bool is_change(const State& state) { return state.context.vector().empty(); }
-  /// Whether it is still one with that change in it.
-  [[nodiscard]] bool takes(const State& change) const;
+  /// Whether it is still one after a merge with that state, or change.
+  [[nodiscard]] bool takes(const State& state) const;
+  /// Whether a merge with that state leaves nothing of it but the head, as after DEL or SET. It may
+  /// say no where only a look at each element would tell.
+  [[nodiscard]] bool is_replaced_by(const State& state) const;
   /// What became of its siblings.
   struct Joined {
     std::vector<Dot> removed;
@@ -80,6 +91,22 @@ class Collection {
   Joined join(const State& change);
   /// From now on it knows all of the actor's events up to that stamp.
   void raise(ActorId actor, Stamp stamp) { head_.context.raise(actor, stamp); }
+
+  // What merges are made of.
+
+  /// Null where it has none of that dot. Good until that is removed.
+  const Sibling* find(const Dot& dot) const;
+  /// Whether a merge would take in a sibling of that dot.
+  bool is_news(const Dot& dot) const { return !head_.context.covers(dot) && !(dot < head_.floor); }
+  /// It is of this type, or an end, and not there. The head stays as it is.
+  const Sibling* add(Sibling sibling);
+  /// One that find() gave.
+  void remove(const Sibling* sibling);
+  /// Takes in another's context and floor. Adds the dots of what goes with that to `removed`, which
+  /// may be null.
+  void join_head(const State& other, std::vector<Dot>* removed = nullptr);
+  /// kindred::prune(). Looks at every element.
+  bool prune(std::span<const ActorId> in_use);
 
   // How a client sees it. Only as long as no end has come.
 
@@ -109,11 +136,8 @@ class Collection {
 
   bool is_list() const { return type_ == kTypeList; }
   bool has_place(const Sibling& element) const;
-  const Sibling* find(const Dot& dot) const;
   /// Whether another version of it stands beside it.
   bool has_other(const Sibling& element) const;
-  const Sibling* add(const Sibling& sibling);
-  void remove(const Sibling* sibling);
 
   State head_;
   uint8_t type_ = kTypeString;
@@ -122,13 +146,10 @@ class Collection {
   uint64_t loaded_bytes_ = 0;
   size_t loaded_left_ = 0;
   Dot loaded_until_;
-  uint64_t sum_ = 0;   // of the dots, see digest_of()
   size_t hidden_ = 0;  // elements beside a newer one of their name, or in their place
-  std::deque<Sibling> siblings_;
-  std::vector<Sibling*> free_;  // places in there
   std::vector<const Sibling*> ends_;
   std::vector<const Sibling*> lent_;
-  RankedElements<DotOrder> by_dot_;
+  RankedElements<DotOrder> by_dot_;  // holds the siblings
   RankedElements<NameOrder> by_name_;
   RankedElements<TypeOrder> by_place_;
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/types/collection.h"
 #include "replication/types/elements.h"
 
 namespace kindred {
@@ -61,9 +62,15 @@ void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace
   if (size() > kSearchedKeys) {
     places_.emplace(added.name, size() - 1);
   }
-  added.witness = witness(read.state, time_.now_ms);
+  added.witness = witness(read, time_.now_ms);
+  const uint64_t ttl_ms = keyspace == nullptr ? 0 : keyspace->ttl_ms;
+  if (read.snapshot && !versions_ && !read.snapshot->has_ended(time_.now_ms)) {
+    workspaces_.emplace_back(*read.snapshot, time_, ttl_ms);
+    return;
+  }
 
-  const State& state = read.state;
+  const State of_snapshot = read.snapshot ? read.snapshot->full_state() : State();
+  const State& state = read.snapshot ? of_snapshot : read.state;
   const bool is_plain = state.siblings.size() == 1 && !has_elements(state);
   const Sibling* old = is_plain ? &state.siblings.front() : winner(state, time_.now_ms);
   Sibling resolved;
@@ -72,7 +79,7 @@ void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace
     resolved.value = read.value;
     old = &resolved;
   }
-  workspaces_.emplace_back(state, old, time_, keyspace == nullptr ? 0 : keyspace->ttl_ms);
+  workspaces_.emplace_back(state, old, time_, ttl_ms);
   if (versions_) {
     versions_->add_key(added.ref,
                        keyspace == nullptr ? nullptr : &added.keyspace.emplace(*keyspace), state);

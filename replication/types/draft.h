@@ -34,7 +34,9 @@ class Draft {
   /// Actions may be on versions (is_of_versions()), until the next begin(). Before any add(). Their
   /// outcomes tell made-up dots, so all of them are kept: the owner tells the true ones.
   void allow_versions(Resolve resolve, size_t siblings_max);
-  /// What a read with kWantState and kWantResolved found, which holds its own bytes. `keyspace` may
+  static constexpr uint16_t kReadFlags =
+      op_flag::kWantState | op_flag::kWantResolved | op_flag::kTakesSnapshot;
+  /// What a read with kReadFlags found, which holds its own bytes. `keyspace` may
   /// be null.
   void add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace);
   size_t size() const { return keys_.size(); }

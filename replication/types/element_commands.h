@@ -11,7 +11,7 @@
 namespace kindred {
 
 /// More elements than this a collection does not take: now and then all of them go to another node.
-inline constexpr size_t kElementsMax = size_t{1} << 20;
+inline constexpr size_t kElementsMax = size_t{1} << 24;
 
 /// So many elements Redis packs into one piece of memory (hash-max-listpack-entries), and tells in
 /// one page.

@@ -1,8 +1,11 @@
 #pragma once
 
 #include <algorithm>
-#include <cstddef>
+#include <atomic>
+#include <boost/container/static_vector.hpp>
+#include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <cstdint>
+#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -10,16 +13,40 @@
 
 namespace kindred {
 
+/// An element that a collection and its snapshots share. It never changes.
+struct SharedElement : Sibling {
+  explicit SharedElement(Sibling sibling) : Sibling(std::move(sibling)) {}
+
+  /// Both only of siblings that are SharedElements, made by `new`. The last release deletes it.
+  static void hold(const Sibling* element) {
+    static_cast<const SharedElement*>(element)->holders.fetch_add(1, std::memory_order_relaxed);
+  }
+  static void release(const Sibling* element) {
+    const auto* shared = static_cast<const SharedElement*>(element);
+    if (shared->holders.fetch_sub(1, std::memory_order_acq_rel) == 1) {
+      delete shared;
+    }
+  }
+
+  mutable std::atomic<uint32_t> holders{0};
+};
+
 /// Elements in an order, each found by the order and by its rank, the number of those that stand
-/// before it. Adding, removing and finding one takes a time that hardly grows with their number.
-/// `Order` has `uint64_t key(const Sibling&)`, by which most are told apart without a look at
-/// them, and `bool stands_before(const Sibling&, const Sibling&)` for those of one key. Views them.
+/// before it. A B+ tree with counts: adding, removing and finding one is O(log N).
+///
+/// A copy is O(1). It shares all nodes, and whoever changes one copies it first (path copying:
+/// Driscoll, Sarnak, Sleator, Tarjan 1989). Each copy may be used by a thread of its own.
+///
+/// `Order` has `uint64_t key(const Sibling&)`, by which most are told apart without a look at them,
+/// and `bool stands_before(const Sibling&, const Sibling&)` for those of one key. With
+/// `Order::kIsPrimary` the elements are SharedElements, which it holds and sums; else it views
+/// them.
 template <typename Order>
 class RankedElements {
  public:
   explicit RankedElements(Order order = Order()) : order_(order) {}
 
-  size_t size() const { return size_; }
+  size_t size() const { return root_.count; }
 
   /// In place of what it has.
   void assign(const std::vector<const Sibling*>& elements) {
@@ -27,61 +54,51 @@ class RankedElements {
     all.reserve(elements.size());
     for (const Sibling* element : elements) {
       all.push_back({order_.key(*element), element});
+      hold(element);
     }
     const auto stands_before = [this](const Entry& a, const Entry& b) { return precedes(a, b); };
     if (!std::is_sorted(all.begin(), all.end(), stands_before)) {
       std::sort(all.begin(), all.end(), stands_before);
     }
-    size_ = all.size();
-    pieces_.clear();
-    for (size_t from = 0; from < all.size(); from += kPieceFirst) {
-      const size_t to = std::min(all.size(), from + kPieceFirst);
-      pieces_.emplace_back(all.begin() + static_cast<std::ptrdiff_t>(from),
-                           all.begin() + static_cast<std::ptrdiff_t>(to));
+    std::vector<Subtree> level = grouped<Leaf>(std::move(all));
+    while (level.size() > 1) {
+      level = grouped<Branch>(std::move(level));
     }
+    root_ = level.empty() ? Subtree() : std::move(level.front());
   }
 
   /// It must not be there.
   void insert(const Sibling* element) {
-    const Entry entry{order_.key(*element), element};
-    ++size_;
-    if (pieces_.empty()) {
-      pieces_.emplace_back(1, entry);
-      return;
+    hold(element);
+    if (root_.node == nullptr) {
+      root_.node = new Leaf;
     }
-    size_t place = piece_of(entry);
-    place -= place == pieces_.size() ? 1 : 0;
-    Piece& piece = pieces_[place];
-    piece.insert(place_in(piece, entry), entry);
-    if (piece.size() > kPieceMax) {
-      const auto middle = piece.begin() + static_cast<std::ptrdiff_t>(piece.size() / 2);
-      Piece upper(middle, piece.end());
-      piece.erase(middle, piece.end());
-      pieces_.insert(pieces_.begin() + static_cast<std::ptrdiff_t>(place) + 1, std::move(upper));
+    Subtree upper = insert_into(root_, {order_.key(*element), element}, /*is_last=*/true);
+    if (upper.node != nullptr) {
+      root_ = std::move(grouped<Branch>(std::vector<Subtree>{root_, upper}).front());
     }
   }
 
   /// It must be there.
   void erase(const Sibling* element) {
-    const Entry entry{order_.key(*element), element};
-    const size_t place = piece_of(entry);
-    Piece& piece = pieces_[place];
-    piece.erase(place_in(piece, entry));
-    --size_;
-    const bool has_next = place + 1 < pieces_.size();
-    if (has_next && piece.size() + pieces_[place + 1].size() <= kPieceFew) {
-      Piece& next = pieces_[place + 1];
-      piece.insert(piece.end(), next.begin(), next.end());
-      pieces_.erase(pieces_.begin() + static_cast<std::ptrdiff_t>(place) + 1);
-    } else if (piece.empty()) {
-      pieces_.erase(pieces_.begin() + static_cast<std::ptrdiff_t>(place));
+    erase_from(root_, {order_.key(*element), element});
+    while (size() > 0 && !root_.node->is_leaf && items<Branch>(root_).size() == 1) {
+      root_ = Subtree(items<Branch>(root_).front());
     }
+    if (size() == 0) {
+      root_ = Subtree();
+    }
+    release(element);
   }
 
   /// The one of that rank, which must be below size().
   const Sibling* at(size_t rank) const {
-    const auto [piece, place] = locate(rank);
-    return pieces_[piece][place].element;
+    const Sibling* found = nullptr;
+    visit(rank, [&found](const Sibling& element) {
+      found = &element;
+      return false;
+    });
+    return found;
   }
 
   /// How many come before the first one for which `stands_before(key, element)` is false. It must
@@ -91,82 +108,276 @@ class RankedElements {
     const auto is_before = [&](const Entry& entry) {
       return stands_before(entry.key, *entry.element);
     };
-    const auto piece = std::partition_point(
-        pieces_.begin(), pieces_.end(), [&](const Piece& one) { return is_before(one.back()); });
+    if (size() == 0 || is_before(root_.last)) {
+      return size();
+    }
     size_t count = 0;
-    for (auto before = pieces_.begin(); before != piece; ++before) {
-      count += before->size();
+    const Subtree* tree = &root_;
+    while (!tree->node->is_leaf) {
+      const auto& children = items<Branch>(*tree);
+      tree = &*std::partition_point(children.begin(), children.end(),
+                                    [&](const Subtree& child) { return is_before(child.last); });
+      for (const Subtree* before = children.data(); before != tree; ++before) {
+        count += before->count;
+      }
+      bring_near(*tree);
     }
-    if (piece == pieces_.end()) {
-      return count;
+    const auto& entries = items<Leaf>(*tree);
+    const auto place = std::partition_point(entries.begin(), entries.end(), is_before);
+    return count + static_cast<size_t>(place - entries.begin());
+  }
+
+  /// The sum of digest_of() the dots of those before that rank. Only with `Order::kIsPrimary`.
+  uint64_t sum_before(size_t rank) const {
+    if (rank >= size()) {
+      return root_.sum;
     }
-    const auto place = std::partition_point(piece->begin(), piece->end(), is_before);
-    return count + static_cast<size_t>(place - piece->begin());
+    uint64_t sum = 0;
+    const Subtree* tree = &root_;
+    while (!tree->node->is_leaf) {
+      for (tree = items<Branch>(*tree).data(); rank >= tree->count; ++tree) {
+        rank -= tree->count;
+        sum += tree->sum;
+      }
+    }
+    for (size_t i = 0; i < rank; ++i) {
+      sum += sum_of(items<Leaf>(*tree)[i]);
+    }
+    return sum;
   }
 
   /// Calls `visit(element)` for those from that rank on, until it returns false.
   template <typename Visit>
   void visit(size_t from_rank, Visit visit) const {
-    if (from_rank >= size_) {
-      return;
-    }
-    auto [piece, place] = locate(from_rank);
-    for (; piece < pieces_.size(); ++piece, place = 0) {
-      for (; place < pieces_[piece].size(); ++place) {
-        if (!visit(*pieces_[piece][place].element)) {
-          return;
-        }
-      }
+    if (from_rank < size()) {
+      visit_in(root_, from_rank, visit);
     }
   }
 
  private:
   struct Entry {
-    uint64_t key;
-    const Sibling* element;
+    uint64_t key = 0;
+    const Sibling* element = nullptr;
   };
-  using Piece = std::vector<Entry>;  // sorted, never empty between calls
+  struct Node {
+    explicit Node(bool leaf) : is_leaf(leaf) {}
+    Node(const Node& other) : is_leaf(other.is_leaf) {}
+    Node& operator=(const Node&) = delete;
+    virtual ~Node() = default;
 
-  static constexpr size_t kPieceMax = 512;
-  static constexpr size_t kPieceFirst = 384;  // of those that came together
-  static constexpr size_t kPieceFew = 128;    // two that have no more are joined
+    friend void intrusive_ptr_add_ref(Node* node) {
+      node->holders.fetch_add(1, std::memory_order_relaxed);
+    }
+    friend void intrusive_ptr_release(Node* node) {
+      if (node->holders.fetch_sub(1, std::memory_order_acq_rel) == 1) {
+        delete node;
+      }
+    }
 
+    std::atomic<uint32_t> holders{0};
+    const bool is_leaf;
+  };
+  /// A node, which is never empty between calls, and what its parent knows of it.
+  struct Subtree {
+    Entry last;
+    size_t count = 0;
+    uint64_t sum = 0;
+    boost::intrusive_ptr<Node> node;
+  };
+  struct Leaf final : Node {
+    static constexpr size_t kItemsMax = 48;
+    Leaf() : Node(true) {}
+    Leaf(const Leaf& other) : Node(other), items(other.items) {
+      std::ranges::for_each(items, hold, &Entry::element);
+    }
+    Leaf& operator=(const Leaf&) = delete;
+    ~Leaf() override { std::ranges::for_each(items, release, &Entry::element); }
+    boost::container::static_vector<Entry, kItemsMax> items;
+  };
+  struct Branch final : Node {
+    static constexpr size_t kItemsMax = 20;
+    Branch() : Node(false) {}
+    boost::container::static_vector<Subtree, kItemsMax> items;
+  };
+
+  static void hold(const Sibling* element) {
+    if constexpr (Order::kIsPrimary) {
+      SharedElement::hold(element);
+    }
+  }
+  static void release(const Sibling* element) {
+    if constexpr (Order::kIsPrimary) {
+      SharedElement::release(element);
+    }
+  }
+  static uint64_t sum_of(const Entry& entry) {
+    return Order::kIsPrimary ? digest_of(entry.element->dot) : 0;
+  }
   bool precedes(const Entry& a, const Entry& b) const {
-    return a.key != b.key ? a.key < b.key : order_.stands_before(*a.element, *b.element);
+    return a.key != b.key ? a.key < b.key
+                          : a.element != b.element && order_.stands_before(*a.element, *b.element);
+  }
+  /// A binary search would wait for memory at each of its probes.
+  static void bring_near(const Subtree& tree) {
+    constexpr size_t kLineBytes = 64;
+    for (size_t at = 0; at < std::min(sizeof(Leaf), sizeof(Branch)); at += kLineBytes) {
+      __builtin_prefetch(reinterpret_cast<const char*>(tree.node.get()) + at);
+    }
   }
 
-  /// The first piece that does not end before the entry.
-  size_t piece_of(const Entry& entry) const {
-    const auto piece = std::partition_point(pieces_.begin(), pieces_.end(), [&](const Piece& one) {
-      return precedes(one.back(), entry);
-    });
-    return static_cast<size_t>(piece - pieces_.begin());
+  template <typename Kind>
+  static const auto& items(const Subtree& tree) {
+    return static_cast<const Kind&>(*tree.node).items;
+  }
+  /// The same, to be changed: no other tree has the node then.
+  template <typename Kind>
+  static auto& own_items(Subtree& tree) {
+    if (tree.node->holders.load(std::memory_order_acquire) > 1) {
+      tree.node = new Kind(static_cast<const Kind&>(*tree.node));
+    }
+    return static_cast<Kind&>(*tree.node).items;
+  }
+  static Entry last_in(const Subtree& tree) {
+    return tree.node->is_leaf ? items<Leaf>(tree).back() : items<Branch>(tree).back().last;
   }
 
-  typename Piece::iterator place_in(Piece& piece, const Entry& entry) const {
-    return std::partition_point(piece.begin(), piece.end(),
+  static void append(Subtree& leaf, const Entry& entry) {
+    leaf.last = entry;
+    leaf.count += 1;
+    leaf.sum += sum_of(entry);
+    own_items<Leaf>(leaf).push_back(entry);
+  }
+  static void append(Subtree& branch, Subtree& child) {
+    branch.last = child.last;
+    branch.count += child.count;
+    branch.sum += child.sum;
+    own_items<Branch>(branch).push_back(std::move(child));
+  }
+
+  /// Nodes that have these items, and some room.
+  template <typename Kind, typename Item>
+  static std::vector<Subtree> grouped(std::vector<Item> all) {
+    std::vector<Subtree> level;
+    for (size_t i = 0; i < all.size(); ++i) {
+      if (i % (Kind::kItemsMax * 7 / 8) == 0) {
+        level.emplace_back().node = new Kind;
+      }
+      append(level.back(), all[i]);
+    }
+    return level;
+  }
+
+  /// Takes the upper part off a node that is full; else nothing. Where elements come in their order
+  /// the lower part stays nearly full.
+  template <typename Kind>
+  static Subtree split_if_full(Subtree& tree, bool is_appending) {
+    Subtree upper;
+    auto& all = own_items<Kind>(tree);
+    if (all.size() == Kind::kItemsMax) {
+      const size_t kept = is_appending ? all.size() - 1 : all.size() / 2;
+      upper.node = new Kind;
+      for (size_t i = kept; i < all.size(); ++i) {
+        append(upper, all[i]);
+      }
+      all.resize(kept);
+      tree.count -= upper.count;
+      tree.sum -= upper.sum;
+    }
+    tree.last = last_in(tree);
+    return upper;
+  }
+
+  auto place_in(auto& entries, const Entry& entry) const {
+    return std::partition_point(entries.begin(), entries.end(),
                                 [&](const Entry& one) { return precedes(one, entry); });
   }
+  /// The first that does not end before the entry, or the last.
+  auto child_for(auto& children, const Entry& entry) const {
+    const auto child =
+        std::partition_point(children.begin(), children.end() - 1,
+                             [&](const Subtree& one) { return precedes(one.last, entry); });
+    bring_near(*child);
+    return child;
+  }
 
-  std::pair<size_t, size_t> locate(size_t rank) const {
-    if (rank < size_ / 2) {
-      size_t piece = 0;
-      for (; rank >= pieces_[piece].size(); ++piece) {
-        rank -= pieces_[piece].size();
+  /// Returns what was split off, if anything. `is_last`: no node of its level stands behind it.
+  Subtree insert_into(Subtree& tree, const Entry& entry, bool is_last) const {
+    tree.count += 1;
+    tree.sum += sum_of(entry);
+    if (tree.node->is_leaf) {
+      auto& entries = own_items<Leaf>(tree);
+      entries.insert(place_in(entries, entry), entry);
+      return split_if_full<Leaf>(tree, is_last && entries.back().element == entry.element);
+    }
+    auto& children = own_items<Branch>(tree);
+    const auto child = child_for(children, entry);
+    is_last = is_last && child + 1 == children.end();
+    if (Subtree upper = insert_into(*child, entry, is_last); upper.node != nullptr) {
+      children.insert(child + 1, std::move(upper));
+    }
+    return split_if_full<Branch>(tree, is_last);
+  }
+
+  /// Moves all of `upper` into its neighbour, where both together are no more than half full.
+  template <typename Kind>
+  static bool join_if_few(Subtree& lower, Subtree& upper) {
+    if (items<Kind>(lower).size() + items<Kind>(upper).size() > Kind::kItemsMax / 2) {
+      return false;
+    }
+    auto& moved = own_items<Kind>(upper);
+    for (auto& item : moved) {
+      append(lower, item);
+    }
+    moved.clear();
+    return true;
+  }
+
+  void erase_from(Subtree& tree, const Entry& entry) const {
+    tree.count -= 1;
+    tree.sum -= sum_of(entry);
+    if (tree.node->is_leaf) {
+      auto& entries = own_items<Leaf>(tree);
+      entries.erase(place_in(entries, entry));
+    } else {
+      auto& children = own_items<Branch>(tree);
+      const auto child = child_for(children, entry);
+      erase_from(*child, entry);
+      if (child->count == 0) {
+        children.erase(child);
+      } else if (children.size() > 1 && is_sparse(*child)) {
+        const auto lower = child == children.begin() ? child : child - 1;
+        if (lower->node->is_leaf ? join_if_few<Leaf>(lower[0], lower[1])
+                                 : join_if_few<Branch>(lower[0], lower[1])) {
+          children.erase(lower + 1);
+        }
       }
-      return {piece, rank};
     }
-    size_t behind = size_ - rank;  // this one among them
-    size_t piece = pieces_.size() - 1;
-    for (; behind > pieces_[piece].size(); --piece) {
-      behind -= pieces_[piece].size();
+    tree.last = tree.count == 0 ? Entry() : last_in(tree);
+  }
+  static bool is_sparse(const Subtree& tree) {
+    return tree.node->is_leaf ? tree.count < Leaf::kItemsMax / 2
+                              : items<Branch>(tree).size() < Branch::kItemsMax / 2;
+  }
+
+  /// False where `visit` was.
+  template <typename Visit>
+  static bool visit_in(const Subtree& tree, size_t rank, Visit& visit) {
+    if (tree.node->is_leaf) {
+      const auto& entries = items<Leaf>(tree);
+      return std::all_of(entries.begin() + static_cast<std::ptrdiff_t>(rank), entries.end(),
+                         [&visit](const Entry& entry) { return visit(*entry.element); });
     }
-    return {piece, pieces_[piece].size() - behind};
+    for (const Subtree& child : items<Branch>(tree)) {
+      if (rank < child.count && !visit_in(child, rank, visit)) {
+        return false;
+      }
+      rank -= std::min(rank, child.count);
+    }
+    return true;
   }
 
   Order order_;
-  std::vector<Piece> pieces_;
-  size_t size_ = 0;
+  Subtree root_;
 };
 
 }  // namespace kindred

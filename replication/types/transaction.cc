@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/causal/bug_bank.h"
 #include "replication/types/action_runner.h"
+#include "replication/types/collection.h"
 #include "replication/types/element_request.h"
 #include "replication/types/packing.h"
 #include "replication/types/version_actions.h"
@@ -135,8 +137,13 @@ class ProgramRun {
              const MutationLimits& limits, VersionActions* versions, bool is_aside)
       : limits_(limits), versions_(versions), is_aside_(is_aside) {
     for (const TransactionInput& input : inputs) {
-      workspaces_.emplace_back(*input.state, input.old, time, input.ttl_ms, Sight::kQuorum,
-                               input.beside);
+      if (input.large != nullptr) {
+        workspaces_.emplace_back(*input.large, time, input.ttl_ms);
+        value_bytes_ += input.large->value_bytes();
+      } else {
+        workspaces_.emplace_back(*input.state, input.old, time, input.ttl_ms, Sight::kQuorum,
+                                 input.beside);
+      }
       keys_.push_back({input.conflicting});
       value_bytes_ += value_bytes(*input.state);
     }
@@ -249,6 +256,18 @@ uint64_t witness(const State& state, uint64_t now_ms) {
   return digest(seen);
 }
 
+uint64_t witness(const Collection& all, uint64_t now_ms) {
+  const auto is_to_come = [now_ms](const Sibling* end) { return end->expire_at_ms > now_ms; };
+  if (all.size() >= kManyElements && std::ranges::all_of(all.ends(), is_to_come)) {
+    return digest_of_many({}, all.head().floor, all.by_dot().sum_before(all.size()));
+  }
+  return witness(all.is_over(now_ms) ? all.outline() : all.full_state(), now_ms);
+}
+
+uint64_t witness(const Outcome& read, uint64_t now_ms) {
+  return read.snapshot ? witness(*read.snapshot, now_ms) : witness(read.state, now_ms);
+}
+
 std::string encode_program(const TransactionProgram& program) {
   constexpr size_t kSmallProgramBytes = 128;
   std::string bytes;
@@ -343,7 +362,10 @@ TransactionResult run_program(const TransactionProgram& program,
   result.writes.resize(program.keys.size());
   for (size_t i = 0; i < program.keys.size(); ++i) {
     const TransactionProgram::Key& key = program.keys[i];
-    if (key.is_watched && key.expected != witness(*inputs[i].state, time.now_ms)) {
+    const Collection* large = inputs[i].large;
+    if (key.is_watched && !(large != nullptr && KINDRED_BUG(large_key_not_watched)) &&
+        key.expected != (large != nullptr ? witness(*large, time.now_ms)
+                                          : witness(*inputs[i].state, time.now_ms))) {
       return result;
     }
   }

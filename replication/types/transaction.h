@@ -17,6 +17,9 @@ class VersionActions;
 /// Stands for what a client sees of a key: its floor and the dots of its live siblings. Another one
 /// means that the key was written, or expired, in between (WATCH).
 [[nodiscard]] uint64_t witness(const State& state, uint64_t now_ms);
+[[nodiscard]] uint64_t witness(const Collection& all, uint64_t now_ms);
+/// Of what a read with kWantState found.
+[[nodiscard]] uint64_t witness(const Outcome& read, uint64_t now_ms);
 
 /// Commands on keys of one partition that are carried out as one, if those of the keys that are
 /// watched are still as they were.
@@ -81,6 +84,8 @@ struct TransactionInput {
   uint64_t ttl_ms = 0;
   Beside beside = {};
   size_t conflicting = 0;  // so many versions live of which nothing makes one value
+  /// Not null: `state` has its ends alone, and each action finds what it needs here.
+  const Collection* large = nullptr;
 };
 struct TransactionResult {
   /// `applied` is false where a key has moved or an action was not as expected, or, with

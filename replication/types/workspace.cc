@@ -8,6 +8,7 @@
 #include "replication/types/elements.h"
 #include "replication/types/hyperloglog.h"
 #include "replication/types/list_commands.h"
+#include "replication/types/overlay.h"
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
 
@@ -42,6 +43,10 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
   may_have_ends_ = lifetimes.has_ends();
 }
 
+Workspace::Workspace(Workspace&&) noexcept = default;
+Workspace& Workspace::operator=(Workspace&&) noexcept = default;
+Workspace::~Workspace() = default;
+
 void Workspace::begin_write() {
   if (may_have_ends_ && sight_ == Sight::kQuorum && has_elements(state_)) {
     const uint64_t ended_ms = Lifetimes(state_).last_end_ms(time_.now_ms);
@@ -69,7 +74,7 @@ void Workspace::move_end(uint64_t end_ms) {
 Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
   const bool wants_effects = action.has_flag(op_flag::kWantEffects);
   const bool was_there = wants_effects && value() != nullptr;
-  Outcome outcome = compute(action, limits);
+  Outcome outcome = overlay_ ? compute_on_overlay(action, limits) : compute(action, limits);
   if (!wants_effects) {
     outcome.effects = 0;  // nodes of the version before can't read them
   } else if (was_there != (value() != nullptr)) {
@@ -198,7 +203,8 @@ size_t Workspace::looked_at_bytes() const {
 State Workspace::contents() const {
   State contents;
   const Sibling* shown = value();
-  for (const Sibling& sibling : state_.siblings) {
+  const Siblings of_overlay = overlay_ ? overlay_->all() : Siblings();
+  for (const Sibling& sibling : overlay_ ? of_overlay : state_.siblings) {
     if (shown != nullptr && (sibling.type == shown->type || sibling.type == kTypeEnd)) {
       contents.siblings.push_back(sibling);
     }
@@ -217,6 +223,7 @@ size_t Workspace::copied_bytes() const {
 
 void Workspace::replace_by(const State& contents) {
   drop_beside();
+  overlay_.reset();
   state_.siblings = contents.siblings;
   for (Sibling& sibling : state_.siblings) {
     sibling.dot = Dot{};
@@ -291,7 +298,12 @@ Mutation Workspace::result() {
   }
   if (is_of_elements_) {
     result.effect = Mutation::Effect::kElements;
+    if (overlay_) [[unlikely]] {
+      state_.siblings = overlay_->changed();
+      read_beside_ = overlay_->removed();
+    }
     result.elements.left = std::move(state_.siblings);
+    result.elements.read_beside = std::move(read_beside_);
     result.elements.replaces = replaces_;
     result.elements.ended_ms = ended_ms_;
     result.elements.is_end_sure = sight_ == Sight::kQuorum;

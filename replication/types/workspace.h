@@ -2,13 +2,18 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
+#include <vector>
 
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/mutation.h"
 
 namespace kindred {
+
+class Collection;
+class Overlay;
 
 /// By which time read-modify-writes take a key for expired.
 struct MutationTime {
@@ -35,6 +40,12 @@ class Workspace {
   /// `beside`: what the key holds beside the state; none of it may matter to the requests.
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
             Sight sight = Sight::kQuorum, const Beside& beside = Beside());
+  /// On a snapshot of a large collection of which no end has come. Each action costs what it
+  /// touches, until one needs all of it. result() is as of a state that has the ends alone.
+  Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms);
+  Workspace(Workspace&&) noexcept;
+  Workspace& operator=(Workspace&&) noexcept;
+  ~Workspace();
 
   /// `action`: kRead, kSet or kModify, but no transaction.
   Outcome run(const Operation& action, const MutationLimits& limits);
@@ -65,6 +76,12 @@ class Workspace {
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
   void apply(const Mutation& mutation, bool is_collection);
 
+  // workspace_overlay.cc
+  Outcome compute_on_overlay(const Operation& action, const MutationLimits& limits);
+  void leave_overlay();
+
+  std::unique_ptr<Overlay> overlay_;  // has all; between actions state_ has its ends alone
+  std::vector<Dot> read_beside_;      // see ElementsWrite
   State state_;
   mutable std::optional<Sibling> collection_;  // what value() gives of one
   MutationTime time_;

@@ -38,6 +38,9 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, ui
                    });
     return stamps;
   }
+  if (held.large != nullptr && held.large->is_over(now_ms)) {
+    return stamps;
+  }
   held.take_full_state();
   const State& state = held.state;
   const auto shown = collection_of(state, now_ms);

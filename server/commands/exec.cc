@@ -72,7 +72,7 @@ class CheckThenRun final : public Stages {
       Operation& read = reads.emplace_back();
       read.kind = OpKind::kRead;
       read.key = call.hub().layout().client_key(key.database, key.name);
-      read.flags = op_flag::kWantState | op_flag::kWithoutValues;
+      read.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kTakesSnapshot;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (!ends_exec(answered, outcomes, watched_)) {
@@ -352,7 +352,7 @@ bool ends_exec(Call& call, std::span<const Outcome> reads, std::span<const Watch
   bool ends =
       std::ranges::any_of(reads, [&call](const Outcome& read) { return call.failed(read); });
   for (size_t i = 0; i < watched.size() && !ends; ++i) {
-    ends = witness(reads[i].state, call.now_ms()) != watched[i].witness;
+    ends = witness(reads[i], call.now_ms()) != watched[i].witness;
     if (ends) {
       call.reply().null_array();
     }

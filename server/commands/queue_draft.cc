@@ -58,7 +58,7 @@ void QueueDraft::read_keys(Call& call) {
   std::vector<Operation> reads(refs_.size());
   for (size_t i = 0; i < refs_.size(); ++i) {
     reads[i].key = refs_[i];
-    reads[i].flags = op_flag::kWantState | op_flag::kWantResolved;
+    reads[i].flags = Draft::kReadFlags;
   }
   ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
     if (!ends_exec(answered, outcomes, watched_)) {

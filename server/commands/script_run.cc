@@ -206,7 +206,7 @@ void ScriptRun::read_keys(Call& call) {
     Operation read;
     read.kind = OpKind::kRead;
     read.key = asked_[i].key;
-    read.flags = op_flag::kWantState | op_flag::kWantResolved;
+    read.flags = Draft::kReadFlags;
     if (!reads_quorum_) {
       read.quorum.r = 1;
     }

@@ -18,7 +18,7 @@ class Watch final : public Stages {
     std::vector<Operation> reads;
     for (size_t i = 1; i < args().size(); ++i) {
       reads.push_back(operation(call, OpKind::kRead, i));
-      reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues;
+      reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kTakesSnapshot;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
@@ -26,7 +26,7 @@ class Watch final : public Stages {
       }
       for (size_t i = 0; i < outcomes.size(); ++i) {
         answered.session().watches().add(answered.session().key(arg(i + 1)),
-                                         witness(outcomes[i].state, answered.now_ms()));
+                                         witness(outcomes[i], answered.now_ms()));
       }
       answered.reply().ok();
     });

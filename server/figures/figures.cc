@@ -13,6 +13,8 @@ void WorkerFigures::add(const WorkerFigures& other) {
   shard.coordinated_writes += other.shard.coordinated_writes;
   shard.passed_on_requests += other.shard.passed_on_requests;
   shard.key_loans += other.shard.key_loans;
+  shard.catch_ups += other.shard.catch_ups;
+  shard.catch_up_bytes += other.shard.catch_up_bytes;
   shard.key_loans_failed += other.shard.key_loans_failed;
   shard.read_repairs += other.shard.read_repairs;
   shard.read_repairs_left += other.shard.read_repairs_left;

@@ -413,7 +413,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .ceilings = (known & capability::kCeilings) != 0,
                               .many_keys = (known & capability::kManyKeys) != 0,
                               .loans = (known & capability::kLoans) != 0,
-                              .most_keys = (known & capability::kMostKeys) != 0});
+                              .most_keys = (known & capability::kMostKeys) != 0,
+                              .differences = (known & capability::kDifferences) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from.peer_address);
       }

@@ -23,7 +23,7 @@ uint8_t receiver_of(const Message& message, const WorkerOf& worker_of) {
       [&worker_of](const auto& content) -> uint8_t {
         using Content = std::decay_t<decltype(content)>;
         if constexpr (std::is_same_v<Content, Replicate> || std::is_same_v<Content, Fetch> ||
-                      std::is_same_v<Content, Await>) {
+                      std::is_same_v<Content, Await> || std::is_same_v<Content, DifferenceFetch>) {
           return worker_of(content.key.partition);
         } else if constexpr (std::is_same_v<Content, PassOn>) {
           return worker_of(content.operation->key.partition);

@@ -35,6 +35,7 @@ inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceiling
 inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
 inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the first owner
 inline constexpr uint64_t kMostKeys = 524288;  // runs transactions of more than 1,024 keys
+inline constexpr uint64_t kDifferences = 1048576;  // takes DifferenceFetch
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -42,7 +43,8 @@ inline constexpr uint64_t kCapabilities =
     capability::kCollections | capability::kLists | capability::kStreams |
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
-    capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys;
+    capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys |
+    capability::kDifferences;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

@@ -114,6 +114,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
   uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
+  void note_moved(uint64_t key_hash) override { outlet_.key_moves(key_hash); }
   [[nodiscard]] bool has_room_for(size_t bytes) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool runs_aside() const override { return true; }
@@ -165,9 +166,11 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override;
   void stored(StoreToken token, bool ok) override;
   void loaded(StoreToken token, LoadStatus status, const State& state) override;
-  bool current(const KeyRef& key, State* state) override {
-    return shard_.current_state(key, state);
+  bool loaded_in_memory(StoreToken token, const KeyRef& key) override {
+    return shard_.loaded_in_memory(token, key, outlet_.now());
   }
+  void loads_huge(uint64_t key_hash, uint64_t elements) override;
+  void loaded_huge(const KeyRef& key, const Collection& collection) override;
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                   bool done) override;
   void storage_changed(StorageTrouble trouble, std::string_view text) override;

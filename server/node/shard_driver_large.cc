@@ -129,6 +129,18 @@ bool ShardDriver::has_room_for(size_t bytes) {
   return bytes + large_work_.bytes_for(self_) <= outlet_.spare_disk_bytes();
 }
 
+void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
+  constexpr size_t kBytesLikeAnElement = 64;
+  large_work_.begin(LargeWork::kAnybody, key_hash, elements * kBytesLikeAnElement,
+                    outlet_.now().mono_us, key_hash);
+  outlet_.key_moves(key_hash);
+}
+
+void ShardDriver::loaded_huge(const KeyRef& key, const Collection& collection) {
+  large_work_.end(LargeWork::kAnybody, key.hash);
+  shard_.keep_large(key, collection);
+}
+
 void ShardDriver::run_aside(Aside&& work) {
   const uint64_t key_hash = work.key_hash;
   large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us, key_hash);

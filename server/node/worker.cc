@@ -20,6 +20,7 @@ constexpr uint64_t kIdleCheckMs = 1000;
 constexpr uint32_t kLoginDelayMs = 100;
 /// Large collections take at most one part in so many of the memory, at all workers together.
 constexpr uint64_t kLargeShare = 8;
+constexpr uint64_t kHugeShare = 4;  // the same of huge ones
 
 bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
   return effective_durability(config.durability, engine) == DurabilityDirective::kGroup;
@@ -237,6 +238,7 @@ ShardConfig Worker::shard_config() const {
   config.value_bytes_max = config_->proto_max_bulk_len_bytes;
   config.large_bytes_max = std::min<uint64_t>(
       config.large_bytes_max, usable_memory_bytes() / (kLargeShare * setup_.worker_count));
+  config.huge_bytes_max = usable_memory_bytes() / (kHugeShare * setup_.worker_count);
   return config;
 }
 

@@ -138,6 +138,15 @@ void DirectStore::quarantine(const KeyRef& key) {
   }
 }
 
+/// Each turn removes a few elements of collections that are gone, until none are left.
+void DirectStore::flush() {
+  constexpr size_t kSweptInTurn = 256;
+  large_records_.clear();
+  if (split_ != nullptr && split_->has_garbage() && split_->sweep(kSweptInTurn) > 0) [[unlikely]] {
+    wake_();
+  }
+}
+
 bool DirectStore::deliver(StoreClient& client) {
   const bool has_stored = !making_.empty() && deliver_made(client);
   const bool has_loaded = !loads_.empty() && deliver_loads(client);

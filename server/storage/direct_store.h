@@ -12,6 +12,7 @@
 #include "plugins/api/engine.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/range_scan.h"
+#include "server/storage/split_records.h"
 #include "server/storage/state_store.h"
 
 namespace kindred {
@@ -42,7 +43,7 @@ class DirectStore final : public StateStore {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
-  void flush() override { large_records_.clear(); }
+  void flush() override;
   bool deliver(StoreClient& client) override;
   void stop() override { pinned_.reset(); }
 
@@ -82,6 +83,7 @@ class DirectStore final : public StateStore {
   void tell_range(StoreToken token, const RangeContent& content, StoreClient& client);
 
   plugins::Engine& engine_;
+  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
   const RunAside run_aside_;
   std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;  // by stored key, in order

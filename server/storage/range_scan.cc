@@ -5,6 +5,7 @@
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
+#include "server/storage/split_records.h"
 
 namespace kindred {
 
@@ -12,7 +13,8 @@ namespace {
 
 constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
-constexpr char kQuarantinedMark = '\x7d';  // or proposal
+constexpr char kQuarantinedMark = '\x7d';   // or proposal
+constexpr size_t kLeftOutBytes = 64 << 10;  // so a page has few such records, which may need a load
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
 // Siblings with their values taken off, for readers that want to know of keys alone. A record that
@@ -59,7 +61,7 @@ bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_han
 
 void RangeRead::add(std::string_view stored_key, std::string_view record,
                     const KeyPartitions& partitions) {
-  content_bytes_ += stored_key.size() + record.size();
+  content_bytes_ += stored_key.size() + (record == kRecordLeftOut ? kLeftOutBytes : record.size());
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
@@ -126,7 +128,9 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) 
     add(stored_key, record, partitions);
     return true;
   };
-  content_.status = engine.scan(begin, bounds.end, look);
+  auto* const split = range.takes_outlines ? dynamic_cast<SplitRecords*>(&engine) : nullptr;
+  content_.status = split != nullptr ? split->scan_without_huge(begin, bounds.end, look)
+                                     : engine.scan(begin, bounds.end, look);
   content_.done = content_.status.ok() && !is_full && !pauses;
   return !pauses || !content_.status.ok();
 }

@@ -1,10 +1,12 @@
 #include "server/storage/split_records.h"
 
 #include <algorithm>
+#include <cstring>
 #include <optional>
 
 #include "protocol/record/record.h"
 #include "replication/causal/value.h"
+#include "replication/ports/messages.h"
 #include "server/storage/split_rewriting.h"
 
 namespace kindred {
@@ -22,6 +24,36 @@ constexpr size_t kSweptBytesMax = size_t{1} << 20;
 bool is_head_of(std::string_view key, std::string_view value) {
   return is_collection_head(value) && has_kind(key, StoredKind::kRecord);
 }
+
+/// 0: it is no head, or not that of a huge record.
+uint64_t huge_elements_of(std::string_view key, std::string_view value) {
+  CollectionHead head;
+  const bool is_head = is_head_of(key, value) && decode_collection_head(hash_in(key), value, &head);
+  return is_head && head.count >= kHugeElements ? head.count : 0;
+}
+
+/// Keeps short values side by side, in blocks that they share.
+class ValueBlocks {
+ public:
+  Value keep(std::string_view bytes) {
+    if (bytes.empty() || bytes.size() > kBlockBytes / 8) {
+      return Value::copied(bytes);
+    }
+    if (used_ + bytes.size() > kBlockBytes) {
+      block_ = ByteBlock::make(kBlockBytes);
+      used_ = 0;
+    }
+    char* const to = block_->data() + used_;
+    std::memcpy(to, bytes.data(), bytes.size());
+    used_ += bytes.size();
+    return Value::shared(block_, {to, bytes.size()});
+  }
+
+ private:
+  static constexpr uint32_t kBlockBytes = 16 << 10;
+  boost::intrusive_ptr<ByteBlock> block_;
+  size_t used_ = kBlockBytes;
+};
 
 }  // namespace
 
@@ -102,13 +134,12 @@ Status SplitRecords::settle(const std::string& record_key) {
 Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durability) {
   size_t written = 0;
   Status status = write(batch, durability, &written);
-  while (status.code == StatusCode::kNoSpace && has_garbage_.load(std::memory_order_relaxed) &&
-         sweep(kSweptAtOnceMax) > 0) {
+  while (status.code == StatusCode::kNoSpace && has_garbage() && sweep(kSweptAtOnceMax) > 0) {
     status = write(batch, durability, &written);
   }
   // More goes than came, or what is written and deleted again and again would pile up.
   size_t owed = status.ok() ? 2 * written : 0;
-  while (owed > 0 && has_garbage_.load(std::memory_order_relaxed)) {
+  while (owed > 0 && has_garbage()) {
     const size_t swept = sweep(std::clamp(owed, kSweptMin, kSweptAtOnceMax));
     owed = swept == 0 ? 0 : owed - std::min(owed, swept);
   }
@@ -117,8 +148,7 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
 
 Status SplitRecords::put(std::string_view key, std::string_view value,
                          plugins::Durability durability) {
-  if (split_count() == 0 && !has_garbage_.load(std::memory_order_relaxed) &&
-      !is_in_parts(key, value)) [[likely]] {
+  if (split_count() == 0 && !has_garbage() && !is_in_parts(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }
   if (value.size() >= kLargeValueBytes && !is_in_parts(key, value)) {
@@ -152,15 +182,12 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
 /// Logged at least: a head and its elements are to be lost together, if at all.
 Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability,
                              size_t* written) {
-  Rewriting rewriting(*this);
+  Rewriting rewriting(*this, batch);
   std::vector<std::string> keys;
   {
     const std::lock_guard lock(mutex_);
-    for (const WriteBatch::Operation operation : batch) {
-      Status status = rewriting.add(operation);
-      if (!status.ok()) {
-        return status;
-      }
+    if (Status status = rewriting.prepare(); !status.ok()) {
+      return status;
     }
     keys = rewriting.keys();
     ++writes_;
@@ -169,10 +196,7 @@ Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durabi
     }
   }
   *written = rewriting.size();
-  Status status;
-  for (const WriteBatch& ahead : rewriting.ahead()) {
-    status = status.ok() ? engine_->apply(ahead, plugins::Durability::kAsync) : std::move(status);
-  }
+  Status status = rewriting.write_ahead();
   if (status.ok()) {
     status = engine_->apply(rewriting.rest(), std::max(durability, plugins::Durability::kAsync));
   }
@@ -256,7 +280,24 @@ plugins::TryGet SplitRecords::try_get(std::string_view key, plugins::PinnedValue
   return plugins::TryGet::kFound;
 }
 
+Status SplitRecords::get_unless_huge(std::string_view key, std::string* value,
+                                     uint64_t* huge_elements) {
+  Status status = engine_->get(key, value);
+  *huge_elements = status.ok() ? huge_elements_of(key, *value) : 0;
+  return status.ok() && *huge_elements == 0 && is_head_of(key, *value) ? assemble(key, value)
+                                                                       : status;
+}
+
 Status SplitRecords::assemble(std::string_view key, std::string* value) {
+  State state;
+  Status status = get_state(key, value, &state);
+  if (!state.never_written()) {
+    encode_record(key_with_hash(key), state, value);
+  }
+  return status;
+}
+
+Status SplitRecords::get_state(std::string_view key, std::string* value, State* state) {
   const std::string record_key(key);
   Reader reader;
   {
@@ -271,7 +312,7 @@ Status SplitRecords::assemble(std::string_view key, std::string* value) {
       });
     }
   }
-  Status status = assemble_with(reader, key, value);
+  Status status = assemble_with(reader, key, value, state);
   const std::lock_guard lock(mutex_);
   const auto [first, last] = readers_.equal_range(record_key);
   readers_.erase(
@@ -281,44 +322,43 @@ Status SplitRecords::assemble(std::string_view key, std::string* value) {
 
 /// As the head has it: what came later is left out, and what went later is taken in. Where anything
 /// is amiss the head stays, which nobody takes for a record.
-Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::string* value) {
+Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::string* value,
+                                   State* state) {
   Status status = engine_->get(key, value);
   CollectionHead head;
   if (!status.ok() || !is_head_of(key, *value) ||
       !decode_collection_head(hash_in(key), *value, &head)) {
     return status;
   }
-  std::vector<std::pair<std::string, std::string>> found;
-  const StoredKeyRange range = elements_range(key, head.life);
-  status = engine_->scan(range.begin, range.end, [&](std::string_view its, std::string_view bytes) {
-    found.emplace_back(its, bytes);
+  Siblings siblings;
+  siblings.reserve(head.count);
+  ValueBlocks blocks;
+  std::string record_key;
+  const auto take = [&](std::string_view its, std::string_view bytes) {
+    uint32_t life = 0;
+    Dot dot;
+    Sibling sibling;
+    if (decode_element_key(its, &record_key, &life, &dot) && life == head.life &&
+        head.state.context.covers(dot) && decode_element(dot, bytes, &sibling)) {
+      sibling.value = blocks.keep(sibling.value.bytes());
+      siblings.push_back(std::move(sibling));
+    }
     return true;
-  });
+  };
+  const StoredKeyRange range = elements_range(key, head.life);
+  status = engine_->scan(range.begin, range.end, take);
   if (!status.ok()) {
     return status;
   }
   {
     const std::lock_guard lock(mutex_);
-    for (Reader::Removed& removed : reader.removed) {
+    for (const Reader::Removed& removed : reader.removed) {
       if (removed.change > head.change) {
-        found.emplace_back(std::move(removed.key), std::move(removed.value));
+        take(removed.key, removed.value);
       }
     }
   }
-  State state = head.state;
   uint64_t sum = 0;
-  std::string record_key;
-  for (const auto& [its, bytes] : found) {
-    uint32_t life = 0;
-    Dot dot;
-    Sibling sibling;
-    if (!decode_element_key(its, &record_key, &life, &dot) || life != head.life ||
-        !head.state.context.covers(dot) || !decode_element(dot, bytes, &sibling)) {
-      continue;
-    }
-    state.siblings.push_back(std::move(sibling));
-  }
-  auto& siblings = state.siblings;
   const auto by_dot = [](const Sibling& a, const Sibling& b) { return a.dot < b.dot; };
   if (!std::is_sorted(siblings.begin(), siblings.end(), by_dot)) {
     std::sort(siblings.begin(), siblings.end(), by_dot);
@@ -331,21 +371,25 @@ Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::st
   }
   if (siblings.size() == head.count && sum == head.sum) {
     // What a flush made dead may lie under a later floor.
-    const auto is_over = [&state](const Sibling& sibling) {
-      return sibling.is_register && sibling.dot < state.floor;
+    const auto is_over = [&head](const Sibling& sibling) {
+      return sibling.is_register && sibling.dot < head.state.floor;
     };
     siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_over), siblings.end());
-    encode_record(key_with_hash(key), state, value);
+    *state = head.state;
+    state->siblings = std::move(siblings);
   }
   return status;
 }
 
-Status SplitRecords::scan(std::string_view begin, std::string_view end,
+Status SplitRecords::scan(std::string_view begin, std::string_view end, bool wants_huge,
                           plugins::ScanVisitor visitor) {
   std::string from(begin);
   while (true) {
     std::string head_key;
     Status status = engine_->scan(from, end, [&](std::string_view key, std::string_view value) {
+      if (!wants_huge && huge_elements_of(key, value) != 0) {
+        return visitor(key, kRecordLeftOut);
+      }
       if (is_head_of(key, value)) {
         head_key.assign(key);
         return false;

@@ -16,14 +16,15 @@
 
 #include "plugins/api/engine.h"
 #include "protocol/record/collection_record.h"
+#include "replication/causal/state.h"
 
 namespace kindred {
 
 /// Stands before an engine and keeps the records of large collections in parts: a head, and a
 /// record an element. Whoever uses it reads full records all the same, each as it was at one
 /// moment. What is put under a change_key() changes such a record, and writes no more than that. Of
-/// a record that is gone the elements go little by little, with later writes. The engine's
-/// capabilities stay.
+/// a record that is gone the elements go little by little: with later writes, and by sweep(). The
+/// engine's capabilities stay.
 class SplitRecords final : public plugins::Engine {
  public:
   /// Looks up which records are in parts: one read for each of them.
@@ -40,11 +41,32 @@ class SplitRecords final : public plugins::Engine {
   plugins::Status put(std::string_view key, std::string_view value,
                       plugins::Durability durability) override;
   plugins::Status scan(std::string_view begin, std::string_view end,
-                       plugins::ScanVisitor visitor) override;
+                       plugins::ScanVisitor visitor) override {
+    return scan(begin, end, /*wants_huge=*/true, visitor);
+  }
   plugins::Status erase(std::string_view begin, std::string_view end) override;
   plugins::EngineStats stats() override { return engine_->stats(); }
   plugins::Status checkpoint(const std::string& dir) override { return engine_->checkpoint(dir); }
   plugins::Status close() override { return engine_->close(); }
+
+  /// As get(), but a huge record (kHugeElements) is not assembled: `*huge_elements` tells of how
+  /// many it is, and is 0 for all others.
+  plugins::Status get_unless_huge(std::string_view key, std::string* value,
+                                  uint64_t* huge_elements);
+  /// As get(), but a record in parts comes as `*state`, which owns its values. That is never
+  /// written for any other, and where it is damaged.
+  plugins::Status get_state(std::string_view key, std::string* value, State* state);
+  /// As scan(), with kRecordLeftOut in place of huge records.
+  plugins::Status scan_without_huge(std::string_view begin, std::string_view end,
+                                    plugins::ScanVisitor visitor) {
+    return scan(begin, end, /*wants_huge=*/false, visitor);
+  }
+
+  /// Whether elements of records that are gone still take room.
+  bool has_garbage() const { return has_garbage_.load(std::memory_order_relaxed); }
+  /// Removes some elements of one life that is over, and tells how many. 0 where nothing can be
+  /// removed now.
+  size_t sweep(size_t count_max);
 
   /// Records in parts, or about to be.
   size_t split_count() const { return split_count_.load(std::memory_order_relaxed); }
@@ -82,10 +104,10 @@ class SplitRecords final : public plugins::Engine {
   plugins::Status rewrite(const plugins::WriteBatch& batch, plugins::Durability durability,
                           size_t* written);
   plugins::Status assemble(std::string_view key, std::string* value);
-  plugins::Status assemble_with(Reader& reader, std::string_view key, std::string* value);
-  /// Removes some elements of one life that is over, and tells how many. 0 where nothing can be
-  /// removed now.
-  size_t sweep(size_t count_max);
+  plugins::Status assemble_with(Reader& reader, std::string_view key, std::string* value,
+                                State* state);
+  plugins::Status scan(std::string_view begin, std::string_view end, bool wants_huge,
+                       plugins::ScanVisitor visitor);
 
   // Under the lock.
   bool is_known(std::string_view record_key) const {

@@ -12,7 +12,7 @@ using plugins::Status;
 using plugins::StatusCode;
 using plugins::WriteBatch;
 
-constexpr size_t kAheadBytes = size_t{1} << 20;  // of elements that are written before their head
+constexpr size_t kAheadBytes = size_t{256} << 10;  // of elements that are written before their head
 /// A full record that differs from what is there in more elements begins a new life.
 constexpr size_t kDifferingMax = 32'768;
 /// LMDB looks at all keys together that begin with the same 510 bytes.
@@ -31,7 +31,50 @@ bool is_in_parts(std::string_view key, std::string_view value) {
   return has_kind(key, StoredKind::kChange) || is_many(key, value);
 }
 
-Status SplitRecords::Rewriting::add(const WriteBatch::Operation& operation) {
+SplitRecords::Rewriting::Rewriting(SplitRecords& records, const WriteBatch& batch)
+    : records_(records), batch_(batch) {
+  size_t place = 0;
+  for (const WriteBatch::Operation operation : batch) {
+    if (State state;
+        operation.kind == WriteBatch::Kind::kPut && is_many(operation.key, operation.value) &&
+        decode_record(key_with_hash(operation.key), operation.value, &state) && state.round == 0) {
+      many_.emplace(place, std::move(state));
+    }
+    ++place;
+  }
+}
+
+Status SplitRecords::Rewriting::prepare() {
+  size_t place = 0;
+  for (const WriteBatch::Operation operation : batch_) {
+    const auto many = many_.extract(place++);
+    if (Status status = add(operation, many ? std::move(many.mapped()) : State()); !status.ok()) {
+      return status;
+    }
+  }
+  return Status();
+}
+
+Status SplitRecords::Rewriting::write_ahead() {
+  WriteBatch ahead;
+  for (const Life& life : begun_) {
+    Split split{.life = life.number};
+    for (const Sibling& sibling : life.state.siblings) {
+      put_element(life.key, sibling, &split, &ahead);
+      if (ahead.payload_bytes() < kAheadBytes && split.count < life.state.siblings.size()) {
+        continue;
+      }
+      if (Status status = records_.engine_->apply(ahead, plugins::Durability::kAsync);
+          !status.ok()) {
+        return status;
+      }
+      ahead.clear();
+    }
+  }
+  return Status();
+}
+
+Status SplitRecords::Rewriting::add(const WriteBatch::Operation& operation, State many) {
   const bool is_change = has_kind(operation.key, StoredKind::kChange);
   const std::string key = is_change ? record_key_of(operation.key) : std::string(operation.key);
   if (records_.unsure_.contains(key) && !staged_.contains(key)) {
@@ -42,11 +85,8 @@ Status SplitRecords::Rewriting::add(const WriteBatch::Operation& operation) {
   if (is_change) {
     return change(key, operation.value);
   }
-  if (operation.kind == WriteBatch::Kind::kPut && is_many(key, operation.value)) {
-    State state;
-    if (decode_record(key_with_hash(key), operation.value, &state) && state.round == 0) {
-      return put_many(key, state);
-    }
+  if (!many.never_written()) {
+    return put_many(key, std::move(many));
   }
   end_life(key);
   if (operation.kind == WriteBatch::Kind::kPut) {
@@ -67,8 +107,8 @@ std::vector<std::string> SplitRecords::Rewriting::keys() const {
 
 size_t SplitRecords::Rewriting::size() const {
   size_t size = out_.size();
-  for (const WriteBatch& batch : ahead_) {
-    size += batch.size();
+  for (const Life& life : begun_) {
+    size += life.state.siblings.size();
   }
   return size;
 }
@@ -95,8 +135,8 @@ void SplitRecords::Rewriting::give_up() {
       records_.splits_.erase(before);
     }
   }
-  for (const auto& [key, life] : begun_) {
-    records_.unsure_[key].push_back(life);
+  for (const Life& life : begun_) {
+    records_.unsure_[life.key].push_back(life.number);
   }
   records_.count();
 }
@@ -150,7 +190,7 @@ void SplitRecords::Rewriting::remove_element(const std::string& key, const Dot& 
   split->sum -= digest_of(dot);
 }
 
-Status SplitRecords::Rewriting::put_many(const std::string& key, const State& state) {
+Status SplitRecords::Rewriting::put_many(const std::string& key, State state) {
   const std::optional<Split> before = find(key);
   if (before && !staged_.contains(key) && before->count <= state.siblings.size() + kDifferingMax) {
     std::vector<Dot> there;
@@ -170,14 +210,12 @@ Status SplitRecords::Rewriting::put_many(const std::string& key, const State& st
   end_life(key);
   Split split;
   split.life = ++records_.last_life_;
-  begun_.emplace_back(key, split.life);
+  split.count = state.siblings.size();
   for (const Sibling& sibling : state.siblings) {
-    if (ahead_.empty() || ahead_.back().payload_bytes() > kAheadBytes) {
-      ahead_.emplace_back();
-    }
-    put_element(key, sibling, &split, &ahead_.back());
+    split.sum += digest_of(sibling.dot);
   }
   put_head(key, split, state);
+  begun_.push_back({key, split.life, std::move(state)});
   return Status();
 }
 
@@ -273,7 +311,8 @@ Status SplitRecords::Rewriting::change_unsplit(const std::string& key,
   std::string full_record;
   encode_record(key_with_hash(key), state, &full_record);
   if (is_many(key, full_record)) {
-    return put_many(key, state);
+    state.own();
+    return put_many(key, std::move(state));
   }
   out_.put(key, full_record);
   return Status();

@@ -22,9 +22,13 @@ class StoreClient {
   virtual void lost(const KeyRef& key, bool was_promised, const State& lost,
                     const State* shown) = 0;
   virtual void loaded(StoreToken token, LoadStatus status, const State& state) = 0;
-  /// What the client has in memory of a key that it amends, which is newer than what is read of it.
-  /// False where it has nothing.
-  virtual bool current(const KeyRef& /*key*/, State* /*state*/) { return false; }
+  /// In its place, where the client has the key in memory, as it has those that it amends. False
+  /// where it has not.
+  virtual bool loaded_in_memory(StoreToken /*token*/, const KeyRef& /*key*/) { return false; }
+  /// A load of a huge collection has begun, and takes long.
+  virtual void loads_huge(uint64_t /*key_hash*/, uint64_t /*elements*/) {}
+  /// What it found, which is current. Comes before its loads are answered.
+  virtual void loaded_huge(const KeyRef& /*key*/, const Collection& /*collection*/) {}
   virtual void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                           bool done) = 0;
   /// The engine takes no writes, for another reason than before, or takes them again (kNone).

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "protocol/record/collection_record.h"
+#include "replication/types/collection.h"
 #include "server/storage/large_writer.h"
 
 namespace kindred {
@@ -19,6 +20,9 @@ constexpr size_t kRetainedBytes = 1 << 20;  // of a batch's memory, for the next
 constexpr std::chrono::milliseconds kBackoffFirst{100};
 constexpr std::chrono::milliseconds kBackoffMax{5000};
 constexpr std::chrono::milliseconds kLongRead{5};
+/// A writer without work removes so many elements of collections that are gone, so often.
+constexpr size_t kSweptWhenIdle = 1024;
+constexpr std::chrono::milliseconds kSweepPause{10};
 constexpr size_t kReadersMax = 8;
 constexpr std::chrono::seconds kSoundFor{30};  // then trouble is taken for new trouble
 
@@ -126,6 +130,8 @@ void StorageThreads::write_loop() {
       };
       if (probe_at_) {
         write_ready_.wait_until(lock, *probe_at_, is_ready);
+      } else if (has_to_sweep()) {
+        write_ready_.wait_for(lock, kSweepPause, is_ready);
       } else {
         write_ready_.wait(lock, is_ready);
       }
@@ -135,6 +141,9 @@ void StorageThreads::write_loop() {
       groups.swap(groups_);
       large.swap(large_done_);
       is_writing_ = true;
+    }
+    if (groups.empty() && large.empty() && has_to_sweep()) {
+      split_->sweep(kSweptWhenIdle);
     }
     for (const LargeDone& done : large) {
       tell_large(*done.write, done.status);
@@ -153,6 +162,11 @@ void StorageThreads::write_loop() {
     }
     write_idle_.notify_all();
   }
+}
+
+bool StorageThreads::has_to_sweep() const {
+  return split_ != nullptr && split_->has_garbage() && trouble_ == plugins::StatusCode::kOk &&
+         !is_waited_for_;
 }
 
 void StorageThreads::finish_groups() {
@@ -387,7 +401,13 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   }
   result.kind = StorageResult::Kind::kLoad;
   result.stored_key = std::move(asked.stored_key);
-  result.status = engine_.get(result.stored_key, &result.record);
+  uint64_t elements = 0;
+  result.status = split_ != nullptr
+                      ? split_->get_unless_huge(result.stored_key, &result.record, &elements)
+                      : engine_.get(result.stored_key, &result.record);
+  if (elements != 0) {
+    read_huge(elements, &result);
+  }
   result.found = result.status.ok();
   result.ok = result.found || result.status.not_found();
   KeyRef key;
@@ -397,6 +417,22 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
     result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
   }
   return result;
+}
+
+// Its indexes are made here: they would hold the worker up for seconds.
+void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
+  std::vector<StorageResult> news(1);
+  news.front().kind = StorageResult::Kind::kLongLoad;
+  news.front().stored_key = result->stored_key;
+  news.front().elements = elements;
+  publish(&news);
+  State state;
+  result->status = split_->get_state(result->stored_key, &result->record, &state);
+  if (Collection::suits(state, kManyElements)) {
+    result->huge = std::make_shared<const Collection>(std::move(state));
+  } else if (!state.never_written()) {
+    encode_record(key_with_hash(result->stored_key), state, &result->record);
+  }
 }
 
 }  // namespace kindred

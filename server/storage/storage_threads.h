@@ -5,6 +5,7 @@
 #include <condition_variable>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -16,6 +17,7 @@
 #include "server/storage/held_writes.h"
 #include "server/storage/large_writer.h"
 #include "server/storage/range_scan.h"
+#include "server/storage/split_records.h"
 #include "server/storage/write_group.h"
 
 namespace kindred {
@@ -37,7 +39,7 @@ struct ShownRecord {
 
 /// What came of a read, of a group of writes, or of a probe.
 struct StorageResult {
-  enum class Kind : uint8_t { kWrites, kLarge, kLoad, kRange, kProbe };
+  enum class Kind : uint8_t { kWrites, kLarge, kLoad, kLongLoad, kRange, kProbe };
   Kind kind = Kind::kWrites;
   bool ok = false;
   plugins::Status status;  // of reads: why not ok. kProbe: what the engine makes of writes now
@@ -45,10 +47,12 @@ struct StorageResult {
   const GroupedWrite* large = nullptr;  // kLarge
   bool found = false;                   // kLoad
   StoreToken token = 0;
-  std::string stored_key;  // kLoad
-  std::string record;      // as found
-  CheckedRecord checked;   // in its place, where it is large and sound
-  RangeContent content;    // kRange
+  std::string stored_key;                  // kLoad
+  std::string record;                      // as found
+  CheckedRecord checked;                   // in its place, where it is large and sound
+  std::shared_ptr<const Collection> huge;  // the same, where it is that
+  uint64_t elements = 0;  // kLongLoad, which tells that the load of `stored_key` has begun
+  RangeContent content;   // kRange
 };
 
 /// The threads that may wait for a device, for one worker: one writer, which applies groups of
@@ -102,8 +106,11 @@ class StorageThreads {
   void ask_for_ranges(std::vector<RangeAsked>* ranges);
   /// Nothing where a range is to be read on later.
   std::optional<StorageResult> read(StorageRead& asked);
+  void read_huge(uint64_t elements, StorageResult* result);
+  bool has_to_sweep() const;
 
   plugins::Engine& engine_;
+  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
 
   std::mutex write_mutex_;

@@ -4,6 +4,7 @@
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
+#include "replication/types/collection.h"
 
 namespace kindred {
 
@@ -248,6 +249,9 @@ bool ThreadedStore::deliver(StoreClient& client) {
       case StorageResult::Kind::kLoad:
         finish_load(result, client);
         break;
+      case StorageResult::Kind::kLongLoad:
+        client.loads_huge(loading_.at(result.stored_key).hash, result.elements);
+        break;
       case StorageResult::Kind::kRange:
         result.content.entries(partitions_, &large_records_, &entries_);
         if (result.status.code == plugins::StatusCode::kCorruption) {
@@ -352,17 +356,22 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   KeyRef key;
   key.key = loading.key;
   key.hash = loading.hash;
+  KeyRef placed;
+  const bool is_placed = decode_stored_key(result.stored_key, partitions_, &placed);
+  if (result.huge != nullptr && is_placed && !loading.overtaken &&
+      find_unstored(result.stored_key) == nullptr) {
+    client.loaded_huge(placed, *result.huge);
+  }
   for (const StoreToken token : loading.tokens) {
+    if (is_placed && client.loaded_in_memory(token, placed)) {
+      continue;
+    }
     State state;
     LoadStatus status = failed_load(result.status);
     const GroupedWrite* unstored = find_unstored(result.stored_key);
     if (unstored != nullptr && unstored->holds_loads) {
-      // The answer to the one before changed it.
-      if (client.current(key, &state)) {
-        client.loaded(token, LoadStatus::kLoaded, state);
-      } else if (KeyRef decoded_key;
-                 decode_stored_key(result.stored_key, partitions_, &decoded_key)) {
-        load(decoded_key, token);
+      if (is_placed) {
+        load(placed, token);  // the answer to the one before changed it
       }
       continue;
     }
@@ -370,6 +379,9 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
       status = read_unstored(key, *unstored, &state);
     } else if (loading.overtaken) {
       status = read_own(key, loading.record, &state);
+    } else if (result.huge != nullptr) {
+      state = result.huge->full_state();
+      status = LoadStatus::kLoaded;
     } else if (result.checked.record.size() != 0) {
       status = read_own(key, result.checked.record, &state);
     } else if (result.ok) {
@@ -381,24 +393,16 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
 
 /// What was read is not what there is: a change came since.
 void ThreadedStore::load_again(const std::string& stored_key, StoreClient& client) {
-  Loading& loading = loading_.at(stored_key);
+  const auto node = loading_.extract(stored_key);
   KeyRef key;
-  State state;
-  if (decode_stored_key(stored_key, partitions_, &key) && client.current(key, &state)) {
-    const auto node = loading_.extract(stored_key);
-    for (const StoreToken token : node.mapped().tokens) {
-      // The answer to the one before may have stored.
-      if (client.current(key, &state)) {
-        client.loaded(token, LoadStatus::kLoaded, state);
-      } else {
-        load(key, token);
-      }
+  const bool is_placed = decode_stored_key(stored_key, partitions_, &key);
+  for (const StoreToken token : node.mapped().tokens) {
+    if (!is_placed) {
+      client.loaded(token, LoadStatus::kFailed, State());
+    } else if (!client.loaded_in_memory(token, key)) {
+      load(key, token);
     }
-    return;
   }
-  loading.is_changed = false;
-  loading.overtaken = false;
-  behind_changes_.push_back(stored_key);
 }
 
 void ThreadedStore::load_behind_changes(StoreClient& client) {

@@ -217,6 +217,7 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("hedged", metrics.hedged_reads);
   probes_.add("passed_on", metrics.passed_on_requests);
   probes_.add("loan", metrics.key_loans);
+  probes_.add("catch_up", metrics.catch_ups);
   probes_.add("loan_failed", metrics.key_loans_failed);
   probes_.add("filled", metrics.filled_copies);
   probes_.add("exchanged", metrics.exchanges);

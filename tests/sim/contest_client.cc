@@ -153,7 +153,7 @@ void ContestClient::read_for_draft(size_t contest, std::vector<uint32_t> keys,
   Call call;
   call.effects.emplace_back().key = keys[draft_.size()];
   Request request = on(contest, keys[draft_.size()], OpKind::kRead, Modification::kNone);
-  request.operation.flags = op_flag::kWantState | op_flag::kWantResolved;
+  request.operation.flags = Draft::kReadFlags;
   if (prng_.one_in(2)) {
     request.operation.quorum.r = 1;  // as a script does that is known to write
   }

@@ -19,7 +19,7 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
       [slot_partitions, shards](const auto& one) -> size_t {
         using Type = std::decay_t<decltype(one)>;
         if constexpr (std::is_same_v<Type, Replicate> || std::is_same_v<Type, Fetch> ||
-                      std::is_same_v<Type, Await>) {
+                      std::is_same_v<Type, Await> || std::is_same_v<Type, DifferenceFetch>) {
           return one.key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, PassOn>) {
           return one.operation->key.partition % slot_partitions % shards;

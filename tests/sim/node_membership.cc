@@ -243,6 +243,10 @@ void SimNode::install_in_shard(uint8_t shard,
     // Collections count as large long before they are.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;
     config.large_bytes_max = plan.seed % 3 == 0 ? 0 : size_t{1} << 30;
+    config.sends_differences = plan.seed > 3000 ? plan.seed % 16 != 1 : plan.seed % 16 % 10 == 0;
+    if (config.large_elements_min < kManyElements && plan.seed % 5 < 3) {
+      config.difference_limits = {.ranges_max = 8, .elements_max = 6, .listed_max = 2, .parts = 2};
+    }
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);
     config.id_seed = random();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "plugins/resolvers/builtin.h"
+#include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "replication/replica/proposal_records.h"
@@ -518,6 +519,13 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   }
   for (size_t i = 0; i < found.size(); ++i) {
     entries.push_back(RangeEntry{key_at(found[i].second), records[i]});
+  }
+  const uint64_t seed = cluster_.plan().seed;
+  for (RangeEntry& entry : entries) {
+    if (range.takes_outlines && (seed > 3000 || seed % 16 == 0) &&
+        sibling_count(entry.record) > 2 + seed % 7) {
+      entry.record = kRecordLeftOut;
+    }
   }
   begin(Step{});
   const bool ok = cluster_.is_healing() || !cluster_.prng(Chance::kEngine).chance(20'000);

@@ -4,6 +4,7 @@
 
 #include "protocol/peer/frame_builder.h"
 #include "protocol/peer/message_reader.h"
+#include "protocol/record/collection_record.h"
 
 namespace kindred::exchange_test {
 
@@ -64,14 +65,16 @@ uint64_t Peer::random() {
 void Peer::read_range(const FetchRange& range, StoreToken token) {
   const StoredKeyRange bounds = fetch_range(range, partitions);
   world_.later([this, bounds, token, partition = range.partition, is_hints = range.hint_for != 0,
-                entries_max = range.entries_max] {
+                entries_max = range.entries_max, takes_outlines = range.takes_outlines] {
     std::vector<RangeEntry> entries;
     auto place = engine_.lower_bound(bounds.begin);
     for (; place != engine_.end() && place->first < bounds.end && entries.size() < entries_max;
          ++place) {
       RangeEntry entry;
       ASSERT_TRUE(decode_stored_key(place->first, partitions, &entry.key));
-      entry.record = place->second;
+      entry.record = takes_outlines && sibling_count(place->second) >= kManyElements
+                         ? kRecordLeftOut
+                         : std::string_view(place->second);
       if (!entry.record.empty() && (is_hints || entry.key.partition == partition)) {
         entries.push_back(entry);
       }

@@ -47,6 +47,14 @@ Operation count_members() {
   return operation;
 }
 
+/// Copies that differ fetch full states here, as beside nodes of the version before. Their
+/// catch-ups take two shards: tests/scenarios/catch_up_scenarios_test.cc.
+ShardConfig with_full_states() {
+  ShardConfig config = Node::default_config();
+  config.sends_differences = false;
+  return config;
+}
+
 class LargeCollection : public ::testing::Test {
  protected:
   LargeCollection() : state_(many_elements(node_)) { node_.ports.hold("k", state_); }
@@ -81,7 +89,7 @@ class LargeCollection : public ::testing::Test {
     node_.shard().receive(2, message, node_.now);
   }
 
-  Node node_;
+  Node node_{{1, 2, 3}, with_full_states()};
   State state_;
   ClientToken token_ = 0;
 };
@@ -169,7 +177,7 @@ TEST_F(LargeCollection, ARemovalHoldsAtACopyThatMissedAnotherWritersVersion) {
   receive_change({stamp_ms_from(node_.now, -10), kWriter}, "e0", 1);
   State ahead = node_.ports.held("k");
   ahead.siblings.erase(ahead.siblings.begin());  // the version that it replaced
-  Node node;
+  Node node({1, 2, 3}, with_full_states());
   node.ports.hold("k", ahead);
   ElementRequest request;
   request.type = kTypeSet;

@@ -435,6 +435,20 @@ TEST_F(MessageTest, ProposalsAndVotes) {
   EXPECT_TRUE(passed<LookedWrite>(2).is_agreed);
 }
 
+TEST_F(MessageTest, Differences) {
+  const KeyRef key = written_.front().key;
+  messages_ = {DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
+               DifferenceReply{25, {3, 4}, FetchStatus::kFilling, 7, kTypeSet, 99, "ab", "record"}};
+  const auto fetch = passed<DifferenceFetch>(0);
+  EXPECT_EQ(std::tuple(fetch.key.key, fetch.part, fetch.page, fetch.dead_up_to, fetch.known,
+                       fetch.question),
+            std::tuple(key.key, DifferencePart::kInvite, 7U, 90U, "known", "question"));
+  const auto reply = passed<DifferenceReply>(1);
+  EXPECT_EQ(std::tuple(reply.rounds.clean, reply.page, reply.type, reply.digest, reply.verdicts,
+                       reply.record),
+            std::tuple(4U, 7U, kTypeSet, 99U, "ab", "record"));
+}
+
 TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
   // A body by hand: id, step, partition, flush stamp, level 2, then the nodes.
   const auto asks = [this](std::string_view nodes) {

@@ -54,18 +54,24 @@ class Twins {
     return true;
   }
 
-  /// The same for requests that share a part, as a transaction.
+  /// The same for requests that share a part, as a transaction. False: they ran on an overlay.
   [[nodiscard]] bool write(const TransactionProgram& program) {
     const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
     Excerpt excerpt(collection_);
     const bool has_part = excerpt.add(program, 0);
-    State part = has_part ? excerpt.state() : state_;
+    State part = has_part ? excerpt.state() : Excerpt(collection_).state();
     std::vector<Dot> read;
     for (const Sibling& sibling : part.siblings) {
       read.push_back(sibling.dot);
     }
-    const auto of_part = run(program, has_part ? excerpt.beside() : Beside{}, dot, &part);
-    EXPECT_EQ(of_part, run(program, Beside{}, dot, &state_));
+    const auto of_part = run(program,
+                             has_part ? TransactionInput{.beside = excerpt.beside()}
+                                      : TransactionInput{.large = &collection_},
+                             dot, &part, &read);
+    EXPECT_EQ(of_part, run(program, {}, dot, &state_, &read));
+    std::ranges::sort(read);
+    read.erase(std::unique(read.begin(), read.end()), read.end());
+    read_dots += read.size();
     if (part.context.covers(dot)) {
       collection_.join(change_of(read, part, dot));
       collection_.raise(dot.actor, dot.stamp);
@@ -98,6 +104,8 @@ class Twins {
   const Collection& collection() const { return collection_; }
   const State& state() const { return state_; }
 
+  size_t read_dots = 0;  // by all transactions
+
  private:
   static Outcome run(const Operation& operation, const Beside& beside, const Dot& dot,
                      State* state) {
@@ -113,13 +121,14 @@ class Twins {
   }
 
   /// What each action answered.
-  static std::vector<std::string> run(const TransactionProgram& program, const Beside& beside,
-                                      const Dot& dot, State* state) {
-    const TransactionInput input{state, nullptr, 0, beside};
+  static std::vector<std::string> run(const TransactionProgram& program, TransactionInput input,
+                                      const Dot& dot, State* state, std::vector<Dot>* read) {
+    input.state = state;
     TransactionResult result = run_program(program, {&input, 1}, kNowMs, MutationLimits{});
     std::vector<Outcome> outcomes;
     EXPECT_TRUE(decode_action_outcomes(result.outcome.value.bytes(), &outcomes));
     if (result.writes.front().effect == Mutation::Effect::kElements) {
+      std::ranges::copy(result.writes.front().elements.read_beside, std::back_inserter(*read));
       apply_elements(*state, dot, std::move(result.writes.front().elements));
     }
     std::vector<std::string> answers;
@@ -141,6 +150,16 @@ Operation write_of(const std::string& request) {
   operation.kind = OpKind::kModify;
   operation.modification = Modification::kElements;
   operation.value = Value::borrowed(request);
+  return operation;
+}
+
+Operation action_of(const std::string& bytes) {
+  Operation operation = write_of(bytes);
+  if (ElementRequest request; decode_request(bytes, &request) && !request.writes()) {
+    operation.kind = OpKind::kRead;
+    operation.modification = Modification::kNone;
+    operation.flags = op_flag::kWantAnswer;
+  }
   return operation;
 }
 
@@ -381,18 +400,48 @@ TEST_P(OfType, RequestsThatShareAPartDoWhatTheyDoOnAll) {
       TransactionProgram program;
       program.keys.emplace_back();
       while (program.actions.size() <= i % 6) {
-        Operation operation = write_of(bytes.emplace_back(requests.action(twins.collection())));
-        if (ElementRequest request; decode_request(bytes.back(), &request) && !request.writes()) {
-          operation.kind = OpKind::kRead;
-          operation.modification = Modification::kNone;
-          operation.flags = op_flag::kWantAnswer;
-        }
-        program.actions.push_back({0, operation});
+        program.actions.push_back(
+            {0, action_of(bytes.emplace_back(requests.action(twins.collection())))});
       }
       done += twins.write(program) ? 1 : 0;
       EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
     }
     EXPECT_GT(done, 90U);
+  }
+}
+
+TEST_P(OfType, AScriptsActionsDoOnAnOverlayWhatTheyDoOnAll) {
+  constexpr size_t kElements = 400;
+  constexpr size_t kPrograms = 60;
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    Twins twins(with_elements(GetParam(), kElements));
+    RandomRequests requests(GetParam(), seed);
+    for (uint64_t i = 0; i < kPrograms && !HasFailure(); ++i) {
+      std::deque<std::string> bytes;
+      TransactionProgram program;
+      program.keys.push_back({{}, true, witness(twins.state(), kNowMs)});
+      const auto add = [&](std::string request) {
+        program.actions.push_back({0, action_of(bytes.emplace_back(std::move(request)))});
+      };
+      for (uint64_t k = 0; k <= i % 5; ++k) {
+        add(requests.action(twins.collection()));
+        add(requests.read());
+        if ((i + k) % 7 == 0) {
+          Operation& expire = program.actions.emplace_back().operation;
+          expire.kind = OpKind::kModify;
+          expire.modification = i % 3 == 0 ? Modification::kPersist : Modification::kExpire;
+          expire.expire_at_ms = kNowMs + 100'000 + i;
+        }
+      }
+      if (i % 11 == 0 && GetParam() == kTypeSet) {
+        add(bytes_of(kTypeSet, What::kTake, {}, 3, i));
+      } else if (i % 11 == 0 && GetParam() == kTypeList) {
+        add(bytes_of(kTypeList, What::kSetAt, {"set"}, -1));
+      }
+      EXPECT_FALSE(twins.write(program));
+      EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
+    }
+    EXPECT_LT(twins.read_dots, kPrograms * kElements / 2);
   }
 }
 

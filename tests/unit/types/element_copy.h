@@ -38,7 +38,8 @@ class Copy {
   Outcome run(Operation operation, uint64_t now_ms = kNowMs, Sight sight = Sight::kQuorum) {
     operation.kind = OpKind::kModify;
     const std::optional<Sibling> collection = collection_of(state, now_ms);
-    Workspace workspace(state, collection ? nullptr : winner(state, now_ms), now_ms, 0, sight);
+    Workspace workspace(state, collection ? nullptr : winner(state, now_ms), now_ms, 0, sight,
+                        beside);
     Outcome outcome = workspace.run(operation, MutationLimits{});
     Mutation result = workspace.result();
     const Stamp above =
@@ -97,6 +98,7 @@ class Copy {
   }
 
   State state;
+  Beside beside;
 
  private:
   ActorId actor_;

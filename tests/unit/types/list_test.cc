@@ -324,7 +324,8 @@ TEST(List, ACopyIsInTheSameOrder) {
 
 TEST(List, WhatIsTooLongIsRefusedAndCanBeMadeShorter) {
   ListCopy a(1);
-  const std::vector<std::string_view> elements(kElementsMax, "x");  // as many as there may be
+  const std::vector<std::string_view> elements(10, "x");
+  a.beside = {.count = kElementsMax - elements.size(), .type = kTypeList};
   EXPECT_EQ(a.rpush(elements).integer, static_cast<int64_t>(kElementsMax));
   EXPECT_EQ(a.rpush({"y"}).code, OutcomeCode::kTooManyElements);
   EXPECT_TRUE(a.ask(What::kSetAt, {"y"}, 5).applied);

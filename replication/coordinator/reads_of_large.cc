@@ -1,0 +1,171 @@
+// Reads of large collections (docs/design/large-collections.md).
+
+#include <algorithm>
+#include <memory>
+
+#include "replication/coordinator/reads.h"
+#include "replication/types/excerpt.h"
+
+namespace kindred {
+
+namespace {
+
+std::optional<Outcome> answer_of(const CoordinatedOp& op, const Collection& large, Now now) {
+  const bool wants_state = (op.flags & op_flag::kWantState) != 0;
+  if (wants_state && (op.flags & op_flag::kTakesSnapshot) != 0 && !op.origin.passed_on()) {
+    Outcome outcome;
+    outcome.state = large.head();
+    outcome.snapshot = std::make_shared<const Collection>(large);
+    return outcome;
+  }
+  const bool is_question = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
+  return read_collection(large, op.flags,
+                         is_question ? op.operation.value.bytes() : std::string_view(),
+                         now.cluster_ms);
+}
+
+}  // namespace
+
+/// Of a large collection only the answer is kept, not the state. False where it is none, or a part
+/// of it does not do.
+[[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
+  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states;
+  const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
+  if (large == nullptr || parts_.own.is_lost(op)) {
+    return false;
+  }
+  auto answer = answer_of(op, *large, now);
+  if (!answer) {
+    return false;
+  }
+  ReadState& read = op.read;
+  read.answer = std::make_unique<Outcome>(std::move(*answer));
+  read.clean = core_.rounds(op.key.partition()).clean;
+  read.phase = Phase::kAsking;
+  read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
+  for (const Sibling* end : large->ends()) {
+    note_end(op, end->expire_at_ms, now);
+  }
+  if (read.rule.needed <= 1 && read.rule.primary <= 1) {
+    complete(op, now);
+  } else {
+    read.local_digest = large->digest();
+    ask_others(op, now);
+  }
+  return true;
+}
+
+/// `state`: what was loaded, or the head of it. False: all of it is in `op.read.merged` now.
+[[gnu::noinline]] bool Reads::take_own_large(Op& op, const State& state, Now now) {
+  if (op.kind == OpKind::kRead) {
+    core_.keep_if_large(OwnState::ref(op), state);
+  }
+  if (begin_on_large(op, now)) {
+    return true;
+  }
+  if (const Collection* large = core_.large_keys.find(OwnState::ref(op));
+      large != nullptr && state.siblings.empty()) {
+    op.read.merged = large->full_state();
+  } else if (&state != &op.read.merged) {
+    op.read.merged = state;
+  }
+  return false;
+}
+
+/// Whether `state` knows more than `held`, and nothing of it from others than `writer`.
+bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
+  const auto entries = state.context.vector();
+  const auto dots = state.context.dots();
+  return state.context.stamp_of(writer) > held.context.stamp_of(writer) &&
+         std::all_of(entries.begin(), entries.end(),
+                     [&](const CausalContext::Entry& entry) {
+                       return entry.actor == writer ||
+                              held.context.stamp_of(entry.actor) >= entry.stamp;
+                     }) &&
+         std::all_of(dots.begin(), dots.end(), [&](const Dot& dot) {
+           return dot.actor == writer || held.context.covers(dot);
+         });
+}
+
+/// Whether this node's copy of a large collection is still what the read's answer was taken from.
+bool Reads::is_as_answered(const Op& op) {
+  const Collection* large = core_.large_keys.find(op.key.ref());
+  return large != nullptr && large->digest() == op.read.local_digest;
+}
+
+/// Whether another copy differs from that only by what this node wrote since: see take_state().
+[[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
+  State state;
+  return core_.ports.decode(op.key.ref(), reply.record, &state) &&
+         is_ahead_by(parts_.own.actor(op), state, op.read.answer->state);
+}
+
+/// Else full states are merged, which takes no room on the disk.
+[[gnu::noinline]] bool Reads::may_catch_up(const Op& op, const Asked& asked) const {
+  return op.kind != OpKind::kExplain && op.home == 0 && !asked.is_fallback &&
+         !op.read.wants_full_states && core_.takes_writes() && core_.sends_differences(asked.node);
+}
+
+/// The other copy differs. False where neither is known to be a large collection.
+[[gnu::noinline]] bool Reads::catch_up(Op& op, Asked& asked, const FetchReply& reply, Now now) {
+  const bool is_large = op.read.answer != nullptr || core_.large_keys.find(op.key.ref()) != nullptr;
+  if (reply.record != kRecordLeftOut && !(is_large && may_catch_up(op, asked))) {
+    return false;
+  }
+  if (!std::exchange(asked.is_catching_up, true)) {
+    ++core_.metrics.stale_reads;
+    parts_.catch_ups.exchange(
+        op.key.ref(), asked.node, CatchUps::Await::kOwnCopy, now,
+        [this, id = op.id, node = asked.node](const CaughtUp& result, Now later) {
+          on_caught_up(id, node, result, later);
+        });
+  }
+  return true;
+}
+
+/// What was read here stands if the other had nothing more, but for what this node wrote since.
+/// Else this copy is read again.
+void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now) {
+  Op* op = parts_.requests.find(id);
+  if (op == nullptr || op->stage != Op::Stage::kReading) {
+    return;
+  }
+  ReadState& read = op->read;
+  const auto asked = std::ranges::find(read.asked, node, &Asked::node);
+  if (asked == read.asked.end() || asked->status != Asked::Status::kWaiting) {
+    return;
+  }
+  if (read.phase != Phase::kAsking || (result.ok && !result.is_whole) || !core_.is_up(node)) {
+    asked->status = Asked::Status::kFailed;
+    return judge(*op, now);
+  }
+  if (!result.ok || parts_.own.is_lost(*op)) {
+    read.wants_full_states = true;
+    return begin_again(*op, now);
+  }
+  const State& seen = read.answer != nullptr ? read.answer->state : read.merged;
+  if (!result.has_news && (includes_context(seen.context, result.head.context) ||
+                           is_ahead_by(parts_.own.actor(*op), result.head, seen))) {
+    asked->status = Asked::Status::kDone;
+    asked->digest = read.local_digest;
+    read.acks.add(ack_of(*op, *asked));
+    return judge(*op, now);
+  }
+  if (std::ranges::find(read.caught_up, node) == read.caught_up.end()) {
+    read.caught_up.push_back(node);
+  }
+  parts_.requests.renew(*op);
+  begin(*op, now);
+}
+
+/// Not where they have to be told of an end.
+[[gnu::noinline]] void Reads::count_caught_up(Op& op) {
+  ReadState& read = op.read;
+  for (size_t i = 0; i < read.caught_up.size() && read.ended_ms == 0; ++i) {
+    read.asked.push_back(
+        {.node = read.caught_up[i], .status = Asked::Status::kDone, .digest = read.local_digest});
+    read.acks.add(ack_of(op, read.asked.back()));
+  }
+}
+
+}  // namespace kindred

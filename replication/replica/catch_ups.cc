@@ -1,0 +1,348 @@
+#include "replication/replica/catch_ups.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kAskAgainUs = 200'000;
+constexpr uint64_t kPeerSilenceUs = 5'000'000;  // then it is given up
+constexpr uint32_t kCatchUpTriesMax = 8;        // the pause between them doubles
+constexpr uint32_t kFewPages = 8;               // those who wait for more are told that it goes on
+
+}  // namespace
+
+void CatchUps::add(const KeyRef& key, NodeId peer, DifferencePart part, Now now, Then then) {
+  const auto [place, is_new] = runs_.try_emplace({std::string(key.key), peer, part});
+  Run& run = place->second;
+  std::vector<Then>& list = is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
+  if (then || list.empty()) {
+    list.push_back(std::move(then));
+  }
+  if (is_new) {
+    run.key.assign(key);
+    run.peer = peer;
+    run.part = part;
+    begin(run, now);
+  }
+}
+
+void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then) {
+  KeyHolder kept;
+  kept.assign(key);
+  pull(key, peer, now,
+       [this, kept, peer, await, then = std::move(then)](const CaughtUp& pulled, Now later) {
+         if (!pulled.ok || !pulled.is_ahead) {
+           return then(pulled, later);
+         }
+         if (await == Await::kOwnCopy) {
+           invite(kept.ref(), peer, later, nullptr);
+           return then(pulled, later);
+         }
+         invite(kept.ref(), peer, later, [pulled, then](const CaughtUp& invited, Now at_last) {
+           CaughtUp both = pulled;
+           both.ok = invited.ok;
+           then(both, at_last);
+         });
+       });
+}
+
+CatchUps::Run* CatchUps::find(uint64_t id) {
+  const auto place = by_id_.find(id);
+  return place == by_id_.end() ? nullptr : place->second;
+}
+
+CatchUps::Premises CatchUps::premises_of(const KeyRef& key) const {
+  return {core_.copies.at(key.partition).actor, core_.admitted(key),
+          KINDRED_BUG(catch_up_outlives_flush) ? 0 : core_.dead().up_to(key)};
+}
+
+bool CatchUps::may_take_in(const Run& run) const {
+  const KeyRef key = key_of(run);
+  return run.premises == premises_of(key) && core_.copies.at(key.partition).knows_round &&
+         replica_.agreement(core_.self, key.partition, core_.epoch(key.partition)) ==
+             Replica::Agreement::kSame;
+}
+
+void CatchUps::begin(Run& run, Now now) {
+  by_id_.erase(run.id);
+  run.id = counted_id(core_.config.shard_index, IdKind::kCatchUp, ++counter_);
+  by_id_[run.id] = &run;
+  run.page = 0;
+  run.heard_us = now.mono_us;
+  run.record = Value();
+  if (run.part == DifferencePart::kInvite) {
+    ask(run, now);
+  } else if (core_.takes_writes()) {
+    load(run, now, &CatchUps::begin_walk);
+  } else {
+    run.phase = Run::Phase::kFailed;
+  }
+}
+
+/// Nothing ends a run while it loads.
+void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now)) {
+  run.phase = Run::Phase::kLoading;
+  const KeyRef key = key_of(run);
+  loads_.load(
+      {&key, 1}, now,
+      [this, &run, then](LoadStatus status, KeyLoads::Keys, std::span<HeldKey> held, Now later) {
+        if (status == LoadStatus::kLoaded) {
+          (this->*then)(run, held.front(), later);
+        } else {
+          run.phase = Run::Phase::kFailed;
+        }
+      });
+}
+
+/// A copy that is no large collection asks as an empty one does. The first page tells the type.
+void CatchUps::begin_walk(Run& run, HeldKey& held, Now now) {
+  run.premises = premises_of(key_of(run));
+  run.heard_us = now.mono_us;
+  run.walk.emplace(held.large != nullptr ? *held.large : Collection(kTypeHash),
+                   core_.config.difference_limits);
+  ask(run, now);
+}
+
+void CatchUps::ask(Run& run, Now now) {
+  const KeyRef key = key_of(run);
+  DifferenceFetch fetch{run.id,   core_.epoch(key.partition), key, run.part,
+                        run.page, core_.dead().up_to(key)};
+  const std::string question = run.walk ? run.walk->question() : std::string();
+  fetch.question = question;
+  if (run.walk && !run.walk->own().head().never_written()) {
+    fetch.known = core_.ports.encode(key, run.walk->own().head());
+  }
+  run.phase = Run::Phase::kAsking;
+  run.due_us = now.mono_us + kAskAgainUs;
+  run.result.bytes += key.key.size() + fetch.known.size() + question.size();
+  core_.ports.send(run.peer, fetch);
+}
+
+void CatchUps::release_snapshot(const Run& run) {
+  if (run.walk && core_.is_up(run.peer)) {
+    core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferencePart::kEnd});
+  }
+}
+
+/// The two go by different documents or reap rounds, which does not last.
+void CatchUps::pause(Run& run, Now now) {
+  if (++run.tries == kCatchUpTriesMax) {
+    return end(run, /*ok=*/false, now);
+  }
+  release_snapshot(run);
+  run.walk.reset();
+  run.phase = Run::Phase::kPaused;
+  run.due_us = now.mono_us + (kEpochRetryUs << run.tries) / 2;
+}
+
+void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
+  Run* run = find(reply.id);
+  if (run == nullptr || run->peer != from || run->phase != Run::Phase::kAsking ||
+      run->page != reply.page) {
+    return;
+  }
+  run->heard_us = now.mono_us;
+  run->result.bytes += reply.verdicts.size() + reply.record.size();
+  if (reply.status == FetchStatus::kStale) {
+    core_.ports.document_wanted(from);
+  }
+  if (reply.status == FetchStatus::kFailed || reply.status == FetchStatus::kNotOwner) {
+    return end(*run, /*ok=*/false, now);
+  }
+  if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kFilling) {
+    return pause(*run, now);
+  }
+  if (run->part == DifferencePart::kInvite) {
+    return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
+  }
+  core_.see_round(key_of(*run).partition, reply.rounds.committed);
+  const bool is_same_snapshot =
+      run->page == 0 || reply.digest == run->digest || KINDRED_BUG(difference_of_two_moments);
+  if (!is_same_snapshot || !may_take_in(*run) || reply.rounds.clean < run->premises.round) {
+    return pause(*run, now);
+  }
+  take_page(*run, reply, now);
+}
+
+void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
+  const KeyRef key = key_of(run);
+  DifferencePage page{std::string(reply.verdicts), {}};
+  if (!core_.ports.decode(key, reply.record, &page.listed)) {
+    ++core_.metrics.damaged_records_received;
+    return end(run, /*ok=*/false, now);
+  }
+  run.digest = reply.digest;
+  run.result.is_whole = reply.status == FetchStatus::kOk;
+  run.result.head.context = page.listed.context;
+  run.result.head.floor = page.listed.floor;
+  core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());
+  if (++run.page > kFewPages) {
+    core_.large.note_moved(key.hash);
+  }
+  if (core_.is_reaped(key, reply.digest)) {
+    return load(run, now, &CatchUps::store);  // the peer has not done yet what was agreed
+  }
+  if (reply.type == kTypeString) {
+    run.record = Value::kept(reply.record);
+    return load(run, now, &CatchUps::store);
+  }
+  if (reply.type != run.walk->own().type() && Collection::suits(reply.type)) {
+    const bool has_asked_for_all = run.walk->own().head().never_written();
+    run.walk.emplace(Collection(reply.type), core_.config.difference_limits);
+    if (!has_asked_for_all) {
+      return ask(run, now);
+    }
+  }
+  if (!run.walk->take(page)) {
+    ++core_.metrics.damaged_records_received;
+    return end(run, /*ok=*/false, now);
+  }
+  run.walk->is_done() ? load(run, now, &CatchUps::store) : ask(run, now);
+}
+
+/// In one step: a copy that had some pages would lack elements that its context knows of.
+void CatchUps::store(Run& run, HeldKey& held, Now now) {
+  if (!may_take_in(run)) {
+    return pause(run, now);
+  }
+  run.phase = Run::Phase::kStoring;
+  const StoreStatus status =
+      run.walk->is_done() ? store_merged(run, held, now) : store_record(run, held, now);
+  if (run.result.has_news && status != StoreStatus::kFailed) {
+    core_.news.note_arrival(key_of(run), 0, now);
+  }
+  if (status != StoreStatus::kPending) {
+    end(run, status == StoreStatus::kDone, now);
+  }
+}
+
+/// What is still on its way to the engine may be refused, so even without news it is stored behind
+/// that.
+StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
+  const KeyRef key = key_of(run);
+  const Durability durability = core_.config.durability;
+  const Digest before = held.digest();
+  const auto is_needed = [&](Digest after) {
+    run.result.has_news = after != before;
+    run.result.is_ahead = after != run.digest;
+    return run.result.has_news || core_.ports.is_storing(key);
+  };
+  Collection merged = run.walk->merged();
+  if (held.large != nullptr && held.large->type() == merged.type()) {
+    if (before != run.walk->own().digest() && !KINDRED_BUG(catch_up_hides_writes)) {
+      merge_into(&merged, *held.large);
+    }
+    return is_needed(merged.digest())
+               ? core_.commit_collection(key, *held.large, merged, durability, run.id, now)
+               : StoreStatus::kDone;
+  }
+  const LiveMark mark = held.mark();
+  held.take_full_state();
+  const State after =
+      held.state.never_written() ? merged.full_state() : merge(held.state, merged.full_state());
+  const Digest after_digest = digest(after);
+  if (!is_needed(after_digest)) {
+    return StoreStatus::kDone;
+  }
+  const bool stays = after_digest == merged.digest() && !core_.is_slow_to_encode(key, after) &&
+                     Collection::suits(after, core_.config.large_elements_min);
+  const StoreStatus status = core_.commit_state(key, mark, after, durability, run.id, now);
+  if (stays && status != StoreStatus::kFailed) {
+    core_.large_keys.add(key, std::move(merged));
+  }
+  return status;
+}
+
+/// The peer has no large collection.
+StoreStatus CatchUps::store_record(Run& run, HeldKey& held, Now now) {
+  const KeyRef key = key_of(run);
+  Replica::Incoming incoming;
+  if (!core_.ports.decode(key, run.record.bytes(), &incoming.state)) {
+    return StoreStatus::kFailed;
+  }
+  if (incoming.state.never_written()) {
+    run.result.is_ahead = !held.state.never_written();
+    return StoreStatus::kDone;
+  }
+  run.result.has_news = !includes(held.state, incoming.state);
+  run.result.is_ahead = !includes_context(incoming.state.context, held.state.context) ||
+                        (!run.result.has_news && held.digest() != run.digest);
+  return replica_.merge_in(key, held, incoming, run.record.bytes(), core_.config.durability, run.id,
+                           now);
+}
+
+void CatchUps::on_stored(uint64_t id, bool ok, Now now) {
+  Run* run = find(id);
+  if (run == nullptr) {
+    return;
+  }
+  if (!ok) {
+    ++core_.metrics.storage_failures;
+    core_.end_actor(key_of(*run).partition);
+  }
+  end(*run, ok, now);
+}
+
+void CatchUps::end(Run& run, bool ok, Now now) {
+  release_snapshot(run);
+  CaughtUp result = std::exchange(run.result, {});
+  result.ok = ok;
+  core_.metrics.catch_ups += ok && run.walk ? 1 : 0;
+  core_.metrics.catch_up_bytes += result.bytes;
+  const std::vector<Then> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
+  if (run.waiting.empty()) {
+    by_id_.erase(run.id);
+    runs_.erase(Name(run.key.ref().key, run.peer, run.part));
+  } else {
+    run.tries = 0;
+    run.walk.reset();
+    begin(run, now);
+  }
+  for (const Then& then : waited) {
+    if (then) {
+      then(result, now);
+    }
+  }
+}
+
+void CatchUps::look_after(Run& run, Now now) {
+  if (run.phase == Run::Phase::kLoading || run.phase == Run::Phase::kStoring) {
+    return;
+  }
+  if (run.phase == Run::Phase::kFailed || !core_.is_up(run.peer)) {
+    return end(run, /*ok=*/false, now);
+  }
+  if (now.mono_us < run.due_us) {
+    return;
+  }
+  if (run.phase == Run::Phase::kPaused) {
+    return begin(run, now);
+  }
+  const uint64_t moved_us =
+      core_.moved_us(run.id, run.key.hash(), run.heard_us + ShardCore::kKeyWorkUsMax);
+  if (now.mono_us >= std::max(run.heard_us, moved_us) + kPeerSilenceUs) {
+    end(run, /*ok=*/false, now);
+  } else if (now.mono_us >= core_.patient_until_us(run.id)) {
+    ask(run, now);  // unless a large answer is on its way
+  }
+}
+
+void CatchUps::tick(Now now) {
+  std::vector<uint64_t> ids;  // runs end and begin meanwhile
+  ids.reserve(by_id_.size());
+  for (const auto& [id, run] : by_id_) {
+    ids.push_back(id);
+  }
+  for (const uint64_t id : ids) {
+    if (Run* run = find(id); run != nullptr) {
+      look_after(*run, now);
+    }
+  }
+}
+
+}  // namespace kindred

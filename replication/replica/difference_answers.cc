@@ -1,0 +1,138 @@
+#include "replication/replica/difference_answers.h"
+
+#include <string>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kServedMax = 8192;
+constexpr uint64_t kSnapshotKeptUs = 10'000'000;
+
+}  // namespace
+
+void DifferenceAnswers::tell(NodeId to, const DifferenceFetch& message, FetchStatus status) {
+  core_.ports.send(to, DifferenceReply{.id = message.id, .status = status, .page = message.page});
+}
+
+/// A copy that departs still hands out what it has.
+FetchStatus DifferenceAnswers::check(NodeId from, const DifferenceFetch& message) const {
+  if (!core_.has_cluster()) {
+    return FetchStatus::kNotOwner;
+  }
+  const Copy& copy = core_.copies.at(message.key.partition);
+  const auto agreed = replica_.agreement(from, message.key.partition, message.epoch);
+  const bool hands_out = agreed == Replica::Agreement::kNotHeld && copy.empties_to == 0 &&
+                         copy.state == CopyState::kDeparting &&
+                         message.part == DifferencePart::kPage;
+  if (agreed != Replica::Agreement::kSame && !hands_out) {
+    return Replica::fetch_status(agreed);
+  }
+  const Stamp dead_up_to = core_.dead().up_to(message.key);
+  if (message.dead_up_to > dead_up_to) {
+    core_.ports.document_wanted(from);
+    return FetchStatus::kBehind;
+  }
+  return message.dead_up_to < dead_up_to ? FetchStatus::kStale : FetchStatus::kOk;
+}
+
+void DifferenceAnswers::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
+  const Asker asker(from, message.id);
+  if (message.part == DifferencePart::kEnd || KINDRED_BUG(difference_of_two_moments)) {
+    served_.erase(asker);
+  }
+  if (message.part == DifferencePart::kEnd) {
+    return;
+  }
+  if (const FetchStatus status = check(from, message); status != FetchStatus::kOk) {
+    return tell(from, message, status);
+  }
+  if (const auto known = served_.find(asker); known != served_.end()) {
+    if (known->second.snapshot) {
+      answer(from, message, known->second, now);
+    } else if (message.part == DifferencePart::kInvite) {
+      tell(from, message, FetchStatus::kFilling);
+    }
+    return;
+  }
+  if (served_.size() >= kServedMax) {
+    return tell(from, message, FetchStatus::kOverloaded);
+  }
+  served_.try_emplace(asker);
+  if (message.part == DifferencePart::kPage) {
+    return load(from, message, now);
+  }
+  catch_ups_.pull(message.key, from, now, [this, asker](const CaughtUp& result, Now) {
+    served_.erase(asker);
+    const FetchStatus status = result.ok ? FetchStatus::kOk : FetchStatus::kFailed;
+    core_.ports.send(asker.first, DifferenceReply{.id = asker.second, .status = status});
+  });
+}
+
+void DifferenceAnswers::load(NodeId from, const DifferenceFetch& message, Now now) {
+  loads_.load({&message.key, 1}, now,
+              [this, from, message, known = std::string(message.known),
+               question = std::string(message.question)](LoadStatus loaded, KeyLoads::Keys keys,
+                                                         std::span<HeldKey> held, Now later) {
+                DifferenceFetch asked = message;
+                asked.key = keys.front();
+                asked.known = known;
+                asked.question = question;
+                served_.erase({from, asked.id});
+                const FetchStatus status =
+                    loaded == LoadStatus::kLoaded ? check(from, asked) : FetchStatus::kFailed;
+                status == FetchStatus::kOk ? answer_first(from, asked, held.front(), later)
+                                           : tell(from, asked, status);
+              });
+}
+
+void DifferenceAnswers::answer_first(NodeId from, const DifferenceFetch& message,
+                                     const HeldKey& held, Now now) {
+  const uint16_t partition = message.key.partition;
+  const bool is_whole = core_.copies.at(partition).state == CopyState::kWhole;
+  DifferenceReply reply{.id = message.id,
+                        .rounds = core_.rounds(partition),
+                        .status = is_whole ? FetchStatus::kOk : FetchStatus::kFilling,
+                        .page = message.page,
+                        .digest = held.digest()};
+  if (held.large == nullptr) {
+    if (!held.state.never_written()) {
+      reply.record = core_.ports.encode(message.key, held.state);
+    }
+    return core_.ports.send(from, reply);
+  }
+  reply.type = held.large->type();
+  Served& served = served_[{from, message.id}];
+  served.snapshot = *held.large;
+  served.reply = reply;
+  answer(from, message, served, now);
+}
+
+void DifferenceAnswers::answer(NodeId from, const DifferenceFetch& message, Served& served,
+                               Now now) {
+  served.asked_us = now.mono_us;
+  State known;
+  const auto page = core_.ports.decode(message.key, message.known, &known)
+                        ? answer_difference(*served.snapshot, known.context, message.question,
+                                            core_.config.difference_limits)
+                        : std::nullopt;
+  if (!page) {
+    ++core_.metrics.damaged_records_received;
+    return tell(from, message, FetchStatus::kFailed);
+  }
+  DifferenceReply reply = served.reply;
+  reply.page = message.page;
+  reply.verdicts = page->verdicts;
+  reply.record = core_.ports.encode(message.key, page->listed);
+  core_.ports.send(from, reply);
+}
+
+void DifferenceAnswers::tick(Now now) {
+  std::erase_if(served_, [now](const auto& one) {
+    return one.second.snapshot && now.mono_us >= one.second.asked_us + kSnapshotKeptUs;
+  });
+}
+
+}  // namespace kindred

@@ -1,0 +1,60 @@
+// Between the store and the large collections in memory (docs/design/large-collections.md).
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "replication/shard/shard.h"
+
+namespace kindred {
+
+void Shard::keep_large(const KeyRef& key, const Collection& collection) {
+  if (core_.large_keys.find(key) == nullptr &&
+      collection.by_dot().at(0)->dot.stamp > core_.dead().up_to(key)) {
+    core_.large_keys.add(key, collection);
+  }
+}
+
+bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
+  const Collection* large = core_.large_keys.find(key);
+  if (large == nullptr) {
+    return false;
+  }
+  if (TableId::kind_of(token) == IdKind::kReplica) {
+    replica_.on_large_loaded(token, now);
+  } else {
+    const bool finds_it = TableId::kind_of(token) == IdKind::kLoad;
+    loaded(token, LoadStatus::kLoaded, finds_it ? State() : large->full_state(), now);
+  }
+  return true;
+}
+
+/// Of the first entry that was left out. The page goes on once that key is in memory, with what it
+/// holds by then.
+void Shard::fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done,
+                            Now now) {
+  std::vector<RangeEntry> page(entries.begin(), entries.end());
+  std::vector<Value> kept;  // what the page views
+  for (RangeEntry& entry : page) {
+    entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
+    entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();
+  }
+  const KeyRef key = std::ranges::find_if(entries, &RangeEntry::is_left_out)->key;
+  loads_.load({&key, 1}, now,
+              [this, token, done, page = std::move(page), kept = std::move(kept),
+               layers = core_.partitions().layers()](LoadStatus status, KeyLoads::Keys,
+                                                     std::span<HeldKey> held, Now later) mutable {
+                if (status != LoadStatus::kLoaded || layers != core_.partitions().layers()) {
+                  return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
+                }
+                RangeEntry& entry = *std::ranges::find_if(page, &RangeEntry::is_left_out);
+                const auto& [state, large] = held.front();
+                kept.push_back(
+                    core_.encode_to_keep(entry.key, large != nullptr ? large->outline() : state));
+                entry.record = kept.back().bytes();
+                entry.outlined = large != nullptr ? live_mark(*large).digest : 0;
+                range_read(token, /*ok=*/true, page, done, later);
+              });
+}
+
+}  // namespace kindred

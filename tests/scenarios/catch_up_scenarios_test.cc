@@ -1,0 +1,286 @@
+// Copies of a large collection that differ (docs/design/large-collections.md).
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "protocol/peer/message_bytes.h"
+#include "replication/types/draft.h"
+#include "replication/types/element_request.h"
+#include "tests/unit/node/exchange_world.h"
+
+namespace kindred::catch_up_test {
+
+namespace {
+
+using What = ElementRequest::What;
+
+constexpr int64_t kMembers = 5000;
+constexpr size_t kMemberBytes = 100;
+constexpr uint64_t kFewBytes = kMembers * kMemberBytes / 20;
+
+std::string member(int64_t number) {
+  return std::to_string(number) + std::string(kMemberBytes, '.');
+}
+
+/// Nodes 1 to 3 own a set; 4 holds nothing.
+class CatchUp : public testing::Test {
+ protected:
+  CatchUp() {
+    world_.settle();
+    EXPECT_EQ(run(1, on_members(What::kPut, 0, kMembers)), kMembers);
+  }
+
+  Operation on_members(What what, int64_t first = 0, int64_t count = 1, uint8_t type = kTypeSet) {
+    std::vector<std::string> names;
+    for (int64_t i = 0; i < count && what != What::kCount; ++i) {
+      names.push_back(member(first + i));
+    }
+    const ElementRequest request{
+        .what = what, .type = type, .arguments = {names.begin(), names.end()}};
+    Operation operation = modify(request.writes() ? Modification::kElements : Modification::kNone);
+    operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
+    operation.flags = request.writes() ? 0 : op_flag::kWantAnswer;
+    operation.value = Value::copied(encode_request(request));
+    return operation;
+  }
+  Operation modify(Modification modification) {
+    Operation operation;
+    operation.key = key_;
+    operation.kind = OpKind::kModify;
+    operation.modification = modification;
+    return operation;
+  }
+  ClientToken submit(NodeId node, const Operation& operation) {
+    world_.now.cluster_ms += 10;
+    shard(node).submit(++world_.tokens, operation, world_.now);
+    return world_.tokens;
+  }
+  const Outcome& outcome(NodeId node, ClientToken token) {
+    world_.pass_ms(100);
+    const Outcome& found = world_.peer(node).outcomes.at(token);
+    EXPECT_EQ(found.code, OutcomeCode::kOk);
+    return found;
+  }
+  int64_t run(NodeId node, const Operation& operation) {
+    return outcome(node, submit(node, operation)).integer;
+  }
+  void set_reachable(NodeId away, bool is_reachable) {
+    for (NodeId node = 1; node <= 4; ++node) {
+      if (node != away) {
+        shard(node).set_alive(away, is_reachable, world_.now);
+        shard(away).set_alive(node, is_reachable, world_.now);
+      }
+    }
+  }
+  /// The node misses the removal of members 10 and 3000, and five new ones.
+  void leave_behind(NodeId away) {
+    set_reachable(away, false);
+    run(2, on_members(What::kRemove, 10));
+    run(2, on_members(What::kRemove, 3000));
+    run(2, on_members(What::kPut, kMembers, 5));
+    set_reachable(away, true);
+    world_.bytes = 0;
+  }
+  /// Until node 1 has asked for a second page, which is not delivered yet.
+  void run_to_second_page() {
+    bool has_asked = false;
+    world_.observe = [&has_asked](NodeId from, const Message& message) {
+      const auto* fetch = std::get_if<DifferenceFetch>(&message);
+      has_asked = has_asked || (from == 1 && fetch != nullptr && fetch->page == 1);
+    };
+    while (!has_asked && !world_.events.empty()) {
+      const auto event = std::move(world_.events.front());
+      world_.events.pop_front();
+      event();
+    }
+    world_.observe = nullptr;
+    ASSERT_TRUE(has_asked);
+  }
+  State stored(NodeId node) {
+    State state;
+    EXPECT_EQ(world_.peer(node).try_load(key_, &state), LoadStatus::kLoaded);
+    state.own();
+    return state;
+  }
+  /// As a repair brings it.
+  void bring(NodeId node, const State& state) {
+    const std::string record(world_.peer(node).encode(key_, state));
+    shard(node).receive(3, Replicate{.epoch = 1, .rounds = {}, .key = key_, .record = record},
+                        world_.now);
+  }
+  /// That node alone learns of a write that removes one member.
+  void remove_at(NodeId node, size_t place) {
+    State state = stored(node);
+    state.siblings.erase(state.siblings.begin() + static_cast<int64_t>(place));
+    state.context.raise(77, state.highest_stamp() + 1);
+    bring(node, state);
+  }
+  Shard& shard(NodeId node) { return world_.peer(node).shard(); }
+
+  exchange_test::World world_{1, 4, 3};
+  const KeyRef key_ = world_.key(0);
+};
+
+TEST_F(CatchUp, NoneIsNeededWhereNothingIsBroken) {
+  for (NodeId node = 1; node <= 4; ++node) {
+    submit(node, on_members(What::kRemove, static_cast<int64_t>(node)));
+    submit(node, on_members(What::kCount));
+  }
+  world_.settle();
+  EXPECT_EQ(run(4, on_members(What::kCount)), kMembers - 4);
+  EXPECT_EQ(shard(1).metrics().catch_up_bytes + shard(2).metrics().catch_up_bytes, 0U);
+}
+
+TEST_F(CatchUp, AReadFetchesWhatItsCopyLacks) {
+  leave_behind(1);
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 3);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  EXPECT_TRUE(stored(1) == stored(2));
+}
+
+TEST_F(CatchUp, AReadRepairsTheOtherCopy) {
+  remove_at(1, 7);
+  world_.bytes = 0;
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers - 1);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  EXPECT_TRUE(stored(1) == stored(2));
+}
+
+TEST_F(CatchUp, ALookFetchesWhatItsCopyLacks) {
+  leave_behind(1);
+  EXPECT_EQ(run(1, on_members(What::kRemove, 9, 3)), 2);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  EXPECT_TRUE(stored(1) == stored(3));
+}
+
+TEST_F(CatchUp, AChangeWaitsForIt) {
+  leave_behind(3);
+  EXPECT_EQ(run(1, on_members(What::kRemove, 9)), 1);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  EXPECT_TRUE(stored(1) == stored(3));
+}
+
+TEST_F(CatchUp, AntiEntropyGoesBothWays) {
+  leave_behind(3);
+  remove_at(3, 4000);
+  EXPECT_TRUE(world_.repair(1).ok);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  EXPECT_TRUE(stored(1) == stored(3));
+  EXPECT_EQ(std::ssize(stored(3).siblings), kMembers + 2);
+}
+
+TEST_F(CatchUp, ACopyWithoutTheKeyGetsItInPages) {
+  world_.peer(3).engine().clear();
+  world_.restart(3);
+  world_.settle();
+  size_t longest = 0;
+  world_.observe = [&longest](NodeId, const Message& message) {
+    longest = std::max(longest, message_bytes_max(message));
+  };
+  EXPECT_TRUE(world_.repair(1).ok);
+  EXPECT_TRUE(stored(1) == stored(3));
+  EXPECT_LT(longest, kMembers * kMemberBytes / 3);
+}
+
+TEST_F(CatchUp, AnotherTypeTakesThePlace) {
+  set_reachable(1, false);
+  run(2, modify(Modification::kDelete));
+  run(2, on_members(What::kPut, 0, 1000, kTypeHash));
+  set_reachable(1, true);
+  EXPECT_EQ(run(1, on_members(What::kCount, 0, 0, kTypeHash)), 500);
+}
+
+TEST_F(CatchUp, PagesThatAreLostAreAskedForAgain) {
+  leave_behind(1);
+  world_.drops = [sent = 0](NodeId, NodeId, const Message& message) mutable {
+    return std::holds_alternative<DifferenceReply>(message) && ++sent % 2 == 0;
+  };
+  const ClientToken token = submit(1, on_members(What::kCount));
+  world_.pass_ms(800);
+  EXPECT_EQ(outcome(1, token).integer, kMembers + 3);
+}
+
+TEST_F(CatchUp, ItsPagesAreOfOneMoment) {
+  leave_behind(1);
+  const State then = stored(2);
+  const ClientToken token = submit(1, on_members(What::kCount));
+  run_to_second_page();
+  remove_at(2, 1500);  // where the first page found no difference
+  outcome(1, token);
+  EXPECT_TRUE(stored(1) == then);
+}
+
+TEST_F(CatchUp, WhatCameMeanwhileStays) {
+  leave_behind(1);
+  const ClientToken token = submit(1, on_members(What::kCount));
+  run_to_second_page();
+  remove_at(1, 1500);
+  EXPECT_EQ(outcome(1, token).integer, kMembers + 2);
+}
+
+TEST_F(CatchUp, ALaterReadWaitsForALaterOne) {
+  leave_behind(1);
+  submit(1, on_members(What::kCount));
+  run_to_second_page();
+  remove_at(2, 1500);
+  remove_at(3, 1500);
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 2);
+}
+
+TEST_F(CatchUp, AFlushMeanwhileHolds) {
+  leave_behind(1);
+  submit(1, on_members(What::kCount));
+  run_to_second_page();
+  world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
+  world_.pass_ms(100);
+  Operation own = on_members(What::kCount);
+  own.quorum.r = 1;
+  EXPECT_EQ(run(1, own), 0);
+}
+
+TEST_F(CatchUp, ADeletionTakesWhatItSawAndNoMore) {
+  State deleted = stored(1);
+  deleted.siblings.clear();
+  deleted.context.raise(77, deleted.highest_stamp() + 1);
+  run(1, on_members(What::kPut, kMembers, 5));
+  bring(1, deleted);
+  EXPECT_EQ(stored(1).siblings.size(), 5U);
+}
+
+TEST_F(CatchUp, AScanFindsTheKeyWhereOutlinesDiffer) {
+  set_reachable(1, false);
+  run(2, on_members(What::kRemove, 0));
+  run(2, on_members(What::kRemove, kMembers - 40, 40));
+  set_reachable(1, true);
+  ScanRequest scan;
+  scan.cursor = uint64_t{key_.slot} << ScanRequest::kHashBits;
+  shard(1).submit_scan(1, scan, world_.now);
+  world_.settle();
+  ASSERT_EQ(world_.peer(1).pages.at(1).keys.size(), 1U);
+  EXPECT_EQ(world_.peer(1).pages.at(1).keys.front().type, kTypeSet);
+}
+
+TEST_F(CatchUp, AScriptRunsOnASnapshotAndLosesToALaterWrite) {
+  for (const bool is_overtaken : {false, true}) {
+    Operation read = modify(Modification::kNone);
+    read.kind = OpKind::kRead;
+    read.flags = Draft::kReadFlags;
+    world_.bytes = 0;
+    Draft draft;
+    draft.begin(world_.now.cluster_ms, 0, UINT32_MAX);
+    draft.add(key_, outcome(2, submit(2, read)), nullptr);
+    EXPECT_EQ(draft.run({0, on_members(What::kRemove, is_overtaken ? 1 : 2)}).integer, 1);
+    EXPECT_TRUE(draft.end_command());
+    if (is_overtaken) {
+      run(1, on_members(What::kRemove, 3));
+    }
+    EXPECT_EQ(outcome(2, submit(2, draft.transaction(false))).applied, !is_overtaken);
+    EXPECT_LT(world_.bytes, kFewBytes);
+  }
+  EXPECT_EQ(std::ssize(stored(3).siblings), kMembers - 2);
+}
+
+}  // namespace
+
+}  // namespace kindred::catch_up_test
