@@ -6,6 +6,7 @@
 #include "protocol/command/introspection.h"
 #include "server/commands/script_run.h"
 #include "server/lua/runner.h"
+#include "server/lua/script_bugs.h"
 #include "server/session/script_session.h"
 
 namespace kindred {
@@ -112,7 +113,8 @@ bool ScriptRun::carry_out(Call& call) {
     return run_at_node(call, *spec);
   }
   if (publishes(*spec)) {
-    return publish_later(call, *spec);
+    return KINDRED_SCRIPT_BUG(published_before_the_write) ? run_at_node(call, *spec)
+                                                          : publish_later(call, *spec);
   }
   if (!is_on_keys(*spec)) {
     return run_beside_keys(call, *spec);

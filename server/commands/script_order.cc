@@ -4,6 +4,7 @@
 
 #include "protocol/command/errors.h"
 #include "server/commands/script_run.h"
+#include "server/lua/script_bugs.h"
 
 namespace kindred {
 
@@ -23,7 +24,7 @@ void ScriptRun::enter_line(Call& call) {
   }
   wait_ = Wait::kLine;
   call.note_waits();
-  if (!session_.is_first(sequence_)) {
+  if (!session_.is_first(sequence_) && !KINDRED_SCRIPT_BUG(waiting_script_has_begun)) {
     defer();
   }
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/lua/runner.h"
+#include "server/lua/script_bugs.h"
 #include "server/session/outcome_text.h"
 #include "server/session/script_session.h"
 
@@ -173,7 +174,9 @@ void ScriptRun::begin(Call& call) {
     count_sharers();
   }
   // What it did before had no effect. Ends that it gives to keys begin now.
-  began_ms_ = call.service().cluster_now_ms();
+  if (!KINDRED_SCRIPT_BUG(time_of_the_first_run) || began_ms_ == 0) {
+    began_ms_ = call.service().cluster_now_ms();
+  }
   asked_.clear();
   publications_.clear();
   publication_bytes_ = 0;

@@ -5,6 +5,7 @@
 
 #include "server/commands/script_run.h"
 #include "server/lua/runner.h"
+#include "server/lua/script_bugs.h"
 #include "server/session/script_session.h"
 
 namespace kindred {
@@ -15,7 +16,8 @@ void ScriptRun::count_sharers() {
   const auto& line = hub_.scripts().line(line_);
   const auto end = std::find_if(line.begin() + 1, line.end(), [](const auto& waiting) {
     const auto& next = static_cast<const ScriptRun&>(*waiting.script);
-    return !next.session_.script_may_run(next.sequence_, /*uses_more_keys=*/false);
+    return !KINDRED_SCRIPT_BUG(stale_read_shared) &&
+           !next.session_.script_may_run(next.sequence_, /*uses_more_keys=*/false);
   });
   sharers_max_ = static_cast<size_t>(end - line.begin()) - 1;
 }

@@ -5,6 +5,7 @@
 
 #include "protocol/record/hash.h"
 #include "protocol/resp/ascii.h"
+#include "server/lua/script_bugs.h"
 
 namespace kindred {
 
@@ -153,6 +154,9 @@ std::optional<LibraryNews> LibraryStore::remove(std::string_view name, LibrarySt
   auto table = std::make_shared<LibraryTable>(*table_);
   remove_from(table.get(), std::string(name));
   set(std::string(name), {next_stamp(now), true, nullptr}, &news);
+  if (KINDRED_SCRIPT_BUG(deleted_library_forgotten)) {
+    known_.entries.erase(std::string(name));
+  }
   news.flushed = known_.flushed;
   table_ = std::move(table);
   return news;
@@ -171,8 +175,11 @@ uint64_t LibraryStore::digest() const {
   const std::scoped_lock lock(mutex_);
   std::string text = std::to_string(known_.flushed.ms) + "/" + std::to_string(known_.flushed.node);
   for (const auto& [name, entry] : known_.entries) {
-    text += " " + name + " " + std::to_string(entry.stamp.ms) + "/" +
-            std::to_string(entry.stamp.node) + (entry.is_deleted ? "-" : "+");
+    text += " " + name;
+    if (!KINDRED_SCRIPT_BUG(libraries_compared_by_name)) {
+      text += " " + std::to_string(entry.stamp.ms) + "/" + std::to_string(entry.stamp.node) +
+              (entry.is_deleted ? "-" : "+");
+    }
   }
   return hash64(text);
 }
@@ -252,7 +259,8 @@ std::vector<std::string> LibraryStore::renew_table() {
   auto table = std::make_shared<LibraryTable>();
   std::vector<std::string> superseded;
   for (auto* entry : entries) {
-    if (taken_function(*table, *entry->second.library).empty()) {
+    if (taken_function(*table, *entry->second.library).empty() ||
+        KINDRED_SCRIPT_BUG(function_of_two_libraries)) {
       add_to(table.get(), entry->second.library);
     } else {
       entry->second.is_deleted = true;  // of the same stamp, so that it may be loaded again

@@ -4,8 +4,8 @@
 
 #include "protocol/membership/node_record_codec.h"
 #include "protocol/peer/frame.h"
+#include "server/lua/library_bytes.h"
 #include "server/node/backup_files.h"
-#include "server/node/library_bytes.h"
 #include "server/node/node.h"
 
 namespace kindred {

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/lua/library_bytes.h"
 #include "server/node/backup_files.h"
-#include "server/node/library_bytes.h"
 #include "server/node/node.h"
 
 namespace kindred {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "protocol/command/introspection.h"
+#include "server/lua/script_bugs.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
 
@@ -63,7 +64,8 @@ bool Session::may_begin(const ParsedRequest& parsed, std::span<const std::string
   }
   const Reach reach = reach_of_script(*parsed.spec, args);
   return reach.is_script() && lets_scripts_overlap() &&
-         hub_.scripts().line_length(reach.first_key_hash) < kSharedLineMax &&
+         (hub_.scripts().line_length(reach.first_key_hash) < kSharedLineMax ||
+          KINDRED_SCRIPT_BUG(pipeline_fills_the_line)) &&
          may_overlap_earlier(sequence, reach);
 }
 
@@ -128,7 +130,7 @@ void Session::forget_places() {
   select(database_);
   for (uint32_t sequence = slots_.head(); slots_.in_use(sequence); ++sequence) {
     Reach& reach = slots_.at(sequence).reach;
-    if (reach.kind != Reach::Kind::kAwaitsAlone) {
+    if (reach.kind != Reach::Kind::kAwaitsAlone && !KINDRED_SCRIPT_BUG(overlap_outlives_document)) {
       reach.kind = reach.is_script() ? Reach::Kind::kAlone : Reach::Kind::kUnknown;
     }
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/lua/script_bugs.h"
 #include "server/session/hub.h"
 #include "server/session/script_session.h"
 #include "server/session/token.h"
@@ -102,7 +103,7 @@ void WorkerScripts::leave_line(uint64_t key_hash, ClientToken token) {
   } else if (had_turn) {
     // Clients take turns, however many scripts each has sent.
     auto moved = std::stable_partition(line.begin(), line.end(), [token](const Waiting& one) {
-      return !are_of_one_client(one.token, token);
+      return !are_of_one_client(one.token, token) || KINDRED_SCRIPT_BUG(pipeline_keeps_its_turn);
     });
     for (; moved != line.end(); ++moved) {
       moved->since_us = hub_.service().mono_us();

@@ -5,6 +5,7 @@ it pass. Only programs of the preset bug-bank have the bugs compiled in.
 """
 
 import os
+import re
 import subprocess
 
 from runner import ROOT
@@ -24,9 +25,19 @@ def known():
     return found
 
 
+def without_a_test():
+    """Of the bugs of scripts, which the simulator does not know."""
+    planted = {bug for path in (ROOT / "server").rglob("*.cc")
+               for bug in re.findall(r"KINDRED_SCRIPT_BUG\(\s*(\w+)\)", path.read_text())}
+    return sorted(planted - {bug for bug, _, _ in known()})
+
+
 def run(log, programs):
     """`programs` maps a program's name to its path. The tally: one a bug."""
     total = Tally()
+    for bug in without_a_test():
+        log.write(f"{bug:28} HAS NO TEST")
+        total += Tally(failed=1)
     for bug, program, tests in known():
         noticed = not passes(log, programs[program], tests, bug)
         sound = passes(log, programs[program], tests, "")

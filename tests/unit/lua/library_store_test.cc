@@ -177,5 +177,17 @@ TEST(LibraryStore, RoomIsForAllThatStays) {
   EXPECT_TRUE(store.add({half("a")}, Policy::kReplace, {10, 1}).is_done());
 }
 
+TEST(LibraryStore, TheDigestShowsEveryChangeThatWasMissed) {
+  LibraryStore store;
+  LibraryStore away;
+  away.hear(store.add({library("a", {"f"})}, Policy::kAppend, {10, 1}).news);
+  EXPECT_EQ(store.digest(), away.digest());
+  EXPECT_TRUE(store.add({library("a", {"g"})}, Policy::kReplace, {11, 1}).is_done());
+  EXPECT_NE(store.digest(), away.digest());
+  away.hear(store.all());
+  EXPECT_TRUE(store.remove("a", {12, 1}));
+  EXPECT_NE(store.digest(), away.digest());
+}
+
 }  // namespace
 }  // namespace kindred

@@ -175,6 +175,32 @@ TEST_F(ScriptOrderTest, AMessageWaitsForTheWriteBeforeIt) {
   EXPECT_EQ(session_.in_flight(), 1U);
 }
 
+TEST_F(ScriptOrderTest, NobodyIsToldOfAWriteThatFails) {
+  ScriptedService& node = worker_.service();
+  receive(session_, script_on("a", "redis.call('PUBLISH', 'news', 'done')"));
+  news();
+  after_read("a");
+  ASSERT_EQ(node.other_tokens().size(), 1U) << "it asks how many listen";
+  node.client().keys_done(node.other_tokens().back(), {});
+  ASSERT_THAT(news(), ElementsAre("write a"));
+  after_write("a");
+  EXPECT_THAT(node.spread_messages(), IsEmpty());
+}
+
+TEST_F(ScriptOrderTest, EachRunHasTheTimeOfItsBegin) {
+  const std::string script =
+      "local now = redis.call('TIME')[1] if now == '1000' then redis.call('INCR', KEYS[1]) end "
+      "return now";
+  worker_.service().set_now_ms(1'000'000);
+  receive(session_, request({"EVAL", script, "1", "a"}));
+  news();
+  ASSERT_THAT(after_read("a"), ElementsAre("write a"));
+  worker_.service().pass_ms(2000);
+  after_conflict("a");
+  after_read("a");
+  EXPECT_EQ(sent(session_), "$4\r\n1002\r\n");
+}
+
 TEST_F(ScriptOrderTest, ItSharesNoReadFromBeforeItsClientsWrite) {
   const std::string get = request({"EVAL", "return redis.call('GET', KEYS[1])", "1", "a"});
   const std::string apart = "redis.call('SET', 'b', 1) return redis.call('SET', KEYS[1], 2)";

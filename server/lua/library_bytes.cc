@@ -1,9 +1,10 @@
-#include "server/node/library_bytes.h"
+#include "server/lua/library_bytes.h"
 
 #include <utility>
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "server/lua/script_bugs.h"
 
 namespace kindred {
 
@@ -59,6 +60,9 @@ LibraryFunction read_function(ByteReader& reader) {
 
 void write_library(ByteWriter& writer, const Library& library) {
   writer.sized(library.body);
+  if (KINDRED_SCRIPT_BUG(functions_not_told)) {
+    return writer.varint(0);
+  }
   writer.varint(library.functions.size());
   for (const LibraryFunction& function : library.functions) {
     write_function(writer, function);

@@ -1,4 +1,4 @@
-#include "server/node/library_bytes.h"
+#include "server/lua/library_bytes.h"
 
 #include <gtest/gtest.h>
 
