@@ -34,7 +34,8 @@ ScriptStore::Known know_script(Call& call, std::string_view body, bool stays) {
     call.error("ERR Error compiling script (new function): " + flaw);
     return nullptr;
   }
-  if (!scripts.store().add(known, stays)) {
+  if (stays ? !scripts.store().load(known, call.service().cluster_now_ms())
+            : !scripts.store().add(known)) {
     call.error("OOM the node keeps as many scripts as it may; see SCRIPT FLUSH");
     return nullptr;
   }
@@ -53,19 +54,48 @@ ScriptStore::Known find_script(Call& call, std::string_view sha) {
   return known;
 }
 
-/// Answers SCRIPT LOAD once the other nodes in reach have the script: a client's next connection
-/// may be to any of them.
+/// Answers SCRIPT LOAD or FLUSH once the other nodes in reach have heard of it: a client's next
+/// connection may be to any of them.
 class AwaitOtherNodes final : public Task {
  public:
-  explicit AwaitOtherNodes(std::string sha) : sha_(std::move(sha)) {}
+  /// Null: of a flush.
+  explicit AwaitOtherNodes(ScriptStore::Known loaded) : loaded_(std::move(loaded)) {}
+
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.poll(token, {}); });
+    until_ms_ = call.service().mono_ms() + call.hub().settings().request_timeout_ms / 2;
+    ask(call);
   }
-  void keys_done(Call& call, std::vector<std::string>&) override { call.reply().bulk(sha_); }
+
+  void keys_done(Call& call, std::vector<std::string>& tally) override {
+    if (loaded_ == nullptr) {
+      call.reply().ok();
+    } else if (unpack_tally(tally)[""] != 0 && may_be_on_its_way(call)) {
+      ask(call);
+    } else {
+      call.reply().bulk(loaded_->sha);
+    }
+  }
 
  private:
-  const std::string sha_;
+  void ask(Call& call) const {
+    call.ask_service([this](NodeService& service, ClientToken token) {
+      service.poll(token, {.words = {loaded_ != nullptr ? loaded_->sha : std::string()}});
+    });
+  }
+
+  /// A large one travels in parts, and questions pass between them.
+  bool may_be_on_its_way(Call& call) const {
+    return loaded_->body.size() > kLargeValueBytes / 2 && call.service().mono_ms() < until_ms_ &&
+           call.hub().scripts().store().keeps(loaded_->sha);
+  }
+
+  const ScriptStore::Known loaded_;
+  uint64_t until_ms_ = 0;
 };
+
+bool may_await_other_nodes(Call& call) {
+  return call.may_wait() && !call.session().transaction().running();
+}
 
 void run_script_load(Call& call) {
   const bool is_kept = call.hub().scripts().store().keeps(sha1_hex(call.arg(2)));
@@ -75,8 +105,8 @@ void run_script_load(Call& call) {
   }
   if (!is_kept) {
     call.service().keep_script(script);
-    if (call.may_wait() && !call.session().transaction().running()) {
-      return call.start(std::make_unique<AwaitOtherNodes>(script->sha));
+    if (may_await_other_nodes(call)) {
+      return call.start(std::make_unique<AwaitOtherNodes>(script));
     }
   }
   call.reply().bulk(script->sha);
@@ -101,8 +131,12 @@ void run_script_flush(Call& call) {
     call.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
     return;
   }
-  call.hub().scripts().store().clear();
+  call.hub().scripts().store().flush(call.service().cluster_now_ms());
+  call.service().tell_script_flush();
   call.service().run_at_hubs([](SessionHub& hub) { hub.scripts().engine().forget_compiled(); });
+  if (may_await_other_nodes(call)) {
+    return call.start(std::make_unique<AwaitOtherNodes>(nullptr));
+  }
   call.reply().ok();
 }
 

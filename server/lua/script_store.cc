@@ -1,9 +1,12 @@
 #include "server/lua/script_store.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
+#include "protocol/record/hash.h"
 #include "protocol/resp/ascii.h"
+#include "server/lua/script_bugs.h"
 
 namespace kindred {
 
@@ -12,6 +15,9 @@ namespace {
 constexpr size_t kBytesMax = size_t{64} << 20;
 constexpr size_t kScriptsMax = 10'000;
 constexpr size_t kShaDigits = 40;
+/// No node is told that a script was loaded once more. Its new stamp lies so far back that it is
+/// below a later flush by a slower clock.
+constexpr uint64_t kLoadedAgainBackMs = 1000;
 
 size_t bytes_of(const Script& script) {
   return sizeof(Script) + script.sha.size() + script.body.size();
@@ -37,7 +43,7 @@ ScriptStore::Known ScriptStore::find(std::string_view sha) {
     return nullptr;
   }
   Entry& entry = found->second;
-  if (!entry.stays) {
+  if (entry.stamp_ms == 0) {
     uses_.splice(uses_.begin(), uses_, entry.use);
   }
   return entry.script;
@@ -48,25 +54,68 @@ bool ScriptStore::has(std::string_view sha) {
   return find_entry(sha) != entries_.end();
 }
 
-std::vector<ScriptStore::Known> ScriptStore::kept() {
+ScriptStore::Kept ScriptStore::kept() {
   const std::scoped_lock lock(mutex_);
-  std::vector<Known> kept;
+  Kept kept{flushed_ms_, {}};
   for (const auto& [sha, entry] : entries_) {
-    if (entry.stays) {
-      kept.push_back(entry.script);
+    if (entry.stamp_ms != 0) {
+      kept.scripts.push_back({entry.script, entry.stamp_ms});
     }
   }
   return kept;
 }
 
-bool ScriptStore::keeps(std::string_view sha) {
+uint64_t ScriptStore::stamp_of(std::string_view sha) {
   const std::scoped_lock lock(mutex_);
   const auto found = find_entry(sha);
-  return found != entries_.end() && found->second.stays;
+  return found != entries_.end() ? found->second.stamp_ms : 0;
 }
 
-bool ScriptStore::add(Known script, bool stays) {
+uint64_t ScriptStore::flushed_ms() {
   const std::scoped_lock lock(mutex_);
+  return flushed_ms_;
+}
+
+uint64_t ScriptStore::digest() {
+  const std::scoped_lock lock(mutex_);
+  uint64_t digest = flushed_ms_;
+  for (const auto& [sha, entry] : entries_) {
+    digest ^= entry.stamp_ms != 0 ? hash64(sha) : 0;
+  }
+  return digest;
+}
+
+size_t ScriptStore::room_bytes() {
+  const Kept all = kept();
+  size_t taken = sizeof(Script) + kShaDigits - 1;
+  for (const Stamped& one : all.scripts) {
+    taken += bytes_of(*one.script);
+  }
+  return all.scripts.size() < kScriptsMax && taken < kBytesMax ? kBytesMax - taken : 0;
+}
+
+bool ScriptStore::add(Known script) {
+  const std::scoped_lock lock(mutex_);
+  return put(std::move(script), 0);
+}
+
+bool ScriptStore::load(Known script, uint64_t now_ms) {
+  const std::scoped_lock lock(mutex_);
+  const auto found = entries_.find(script->sha);
+  if (found != entries_.end() && found->second.stamp_ms != 0) {
+    now_ms -= std::min(now_ms, kLoadedAgainBackMs);
+  }
+  const uint64_t lowest_ms = KINDRED_SCRIPT_BUG(loaded_below_a_flush) ? 1 : flushed_ms_ + 1;
+  return put(std::move(script), std::max(now_ms, lowest_ms));
+}
+
+bool ScriptStore::hear(Stamped told) {
+  const std::scoped_lock lock(mutex_);
+  return (told.stamp_ms > flushed_ms_ || KINDRED_SCRIPT_BUG(flushed_script_returns)) &&
+         put(std::move(told.script), told.stamp_ms);
+}
+
+bool ScriptStore::put(Known script, uint64_t stamp_ms) {
   const std::string_view sha = script->sha;
   const size_t size = bytes_of(*script);
   const auto [place, is_new] = entries_.try_emplace(sha);
@@ -78,15 +127,16 @@ bool ScriptStore::add(Known script, bool stays) {
     bytes_ += size;
     forget_unused();
   }
-  if (stays && !entry.stays) {
+  if (stamp_ms != 0 && entry.stamp_ms == 0) {
     uses_.erase(entry.use);
-    entry.stays = true;
   }
+  entry.stamp_ms = std::max(entry.stamp_ms, stamp_ms);
+  highest_ms_ = std::max(highest_ms_, stamp_ms);
   if (bytes_ <= kBytesMax && entries_.size() <= kScriptsMax) {
     return true;
   }
   // All others stay.
-  if (!entry.stays) {
+  if (entry.stamp_ms == 0) {
     uses_.erase(entry.use);
   }
   entries_.erase(place);
@@ -104,11 +154,28 @@ void ScriptStore::forget_unused() {
   }
 }
 
-void ScriptStore::clear() {
+void ScriptStore::flush(uint64_t now_ms) {
   const std::scoped_lock lock(mutex_);
-  entries_.clear();
+  flush_up_to(std::max({now_ms, highest_ms_, flushed_ms_ + 1}));
+}
+
+bool ScriptStore::hear_flush(uint64_t flushed_ms) {
+  const std::scoped_lock lock(mutex_);
+  const bool is_news = flushed_ms > flushed_ms_;
+  if (is_news) {
+    flush_up_to(flushed_ms);
+  }
+  return is_news;
+}
+
+void ScriptStore::flush_up_to(uint64_t stamp_ms) {
+  flushed_ms_ = stamp_ms;
   uses_.clear();
+  std::erase_if(entries_, [stamp_ms](const auto& one) { return one.second.stamp_ms <= stamp_ms; });
   bytes_ = 0;
+  for (const auto& [sha, entry] : entries_) {
+    bytes_ += bytes_of(*entry.script);
+  }
 }
 
 size_t ScriptStore::size() {

@@ -13,7 +13,8 @@ namespace kindred {
 /// What every worker of every node in reach is asked (Polls).
 struct Question {
   enum class Kind : uint8_t {
-    kNothing,    // answered once all that was sent before is taken in
+    kNothing,    // answered once all that was sent before is taken in. With a script's digest:
+                 // how many lack it
     kPublish,    // channel, message: tells the listeners; how many
     kReceivers,  // channel: how many would be told
     kChannels,   // pattern: listeners by channel

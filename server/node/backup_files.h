@@ -13,7 +13,7 @@ namespace kindred {
 /// Names of what a node keeps in its directory, and a backup in its own.
 inline constexpr char kNodeRecordFile[] = "node";
 inline constexpr char kLibrariesFile[] = "functions";  // see library_bytes.h
-inline constexpr char kScriptsFile[] = "scripts";      // of each its digest, its size and its text
+inline constexpr char kScriptsFile[] = "scripts";      // see script_bytes.h
 inline constexpr char kBackupsDirectory[] = "backups";
 /// Of SAVE and BGSAVE: holds the last checkpoint, and while the next is made, that one.
 inline constexpr char kSavesDirectory[] = "saves";

@@ -53,16 +53,16 @@ void NewsDesk::poll(Asker asker, Question question) {
   if (question.kind == Question::Kind::kClaim || question.kind == Question::Kind::kRelease) {
     return poll(std::move(question), [](const Tally&, bool) {});
   }
-  // Of sessions only CLIENT TRACKING asks for nothing: it waits until all know that this node
-  // tracks.
-  const bool begins_tracking = question.kind == Question::Kind::kNothing;
+  // CLIENT TRACKING asks for nothing, without words: it waits until all know that this node tracks.
+  const bool awaits_all = question.kind == Question::Kind::kNothing;
+  const bool begins_tracking = awaits_all && question.words.empty();
   if (begins_tracking) {
     tracked_us_ = Loop::mono_us();
     feed_.set_tracks(true, now());
   } else if (question.kind == Question::Kind::kPublish) {
     tell_older_peers(question);
   }
-  ask(std::move(question), begins_tracking ? Polls::Scope::kCluster : scope_,
+  ask(std::move(question), awaits_all ? Polls::Scope::kCluster : scope_,
       [this, asker, begins_tracking](const Tally& tally, bool /*all_answered*/) {
         if (begins_tracking) {
           feed_.note_caches_fill();

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <deque>
 #include <functional>
@@ -211,13 +212,21 @@ class Node final : public NodeControl,
   FrameOrigin origin() const;
   void end_late_questions();
   void answer_control(const LinkHello& from, const ControlMessage& message);
+
+  // What SCRIPT LOAD brought (node_scripts.cc).
   void load_scripts();
   void save_scripts();
   std::string scripts_file() const;
-  void take_script(std::string_view body);
-  bool takes_scripts(NodeId member) const;
-  void tell_scripts(const Address& to);
-  void ask_scripts(const Address& from);
+  bool peer_can(NodeId peer, uint64_t wanted) const;
+  void tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms);
+  void tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known);
+  void tell_missed_scripts(NodeId peer, const Address& to);
+  void compare_scripts(NodeId peer);
+  void ask_scripts(const LinkHello& peer);
+  void hear_script(std::string_view body, std::optional<uint64_t> stamp_ms);
+  void hear_script_flush(uint64_t flushed_ms);
+  /// False where the message is of something else.
+  bool answer_scripts(const LinkHello& from, const ControlMessage& message);
 
   // Libraries of functions (node_libraries.cc).
   void load_libraries();
@@ -249,6 +258,7 @@ class Node final : public NodeControl,
   void poll(Asker asker, Question question) override { news_->poll(asker, std::move(question)); }
   void tell_changes(Changes changes) override { news_->tell_changes(std::move(changes)); }
   void keep_script(const Script& script) override;
+  void tell_script_flush() override;
   void tell_libraries(Asker asker, const LibraryNews& news) override;
   void stop() override;
   void copies_changed() override;
@@ -314,6 +324,8 @@ class Node final : public NodeControl,
   std::shared_ptr<const TlsContext> client_tls_;  // null: no tls-port
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
   std::shared_ptr<ScriptStore> scripts_ = std::make_shared<ScriptStore>();
+  std::atomic<bool> is_scripts_save_due_ = false;
+  std::map<NodeId, uint64_t> scripts_travel_until_us_;  // large ones, to that peer
   std::shared_ptr<LibraryStore> libraries_ = std::make_shared<LibraryStore>();
   uint64_t libraries_compared_us_ = 0;
   uint64_t libraries_saved_ = 0;  // the digest of those in the file; background_'s

@@ -107,7 +107,7 @@ void Node::tell_libraries(Asker asker, const LibraryNews& news) {
   });
 }
 
-/// Mends what was lost with a link, or while a node was away.
+/// Mends what was lost with a link, or while a node was away. Of scripts too.
 void Node::compare_libraries() {
   const uint64_t now_us = Loop::mono_us();
   if (now_us < libraries_compared_us_ + kCompareUs || document_->members.size() == 1) {
@@ -123,8 +123,9 @@ void Node::compare_libraries() {
     }
   }
   if (!able.empty()) {
-    send_frame(able[random() % able.size()],
-               control_frame(origin(), LibrariesDigest{libraries_->digest()}));
+    const NodeId peer = able[random() % able.size()];
+    compare_scripts(peer);
+    send_frame(peer, control_frame(origin(), LibrariesDigest{libraries_->digest()}));
   }
 }
 

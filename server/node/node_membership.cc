@@ -291,8 +291,8 @@ void Node::alive_changed(NodeId member, bool is_up) {
   if (const auto address = peer_addresses_.find(member);
       !is_up && address != peer_addresses_.end()) {
     links_->drop_large(address->second);
-  } else if (address != peer_addresses_.end() && takes_scripts(member)) {
-    tell_scripts(address->second);  // some may have been loaded while it was away
+  } else if (address != peer_addresses_.end()) {
+    tell_missed_scripts(member, address->second);
   }
   for (const auto& worker : workers_) {
     if (worker->index() == 0) {
@@ -416,7 +416,7 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .most_keys = (known & capability::kMostKeys) != 0,
                               .differences = (known & capability::kDifferences) != 0});
       if ((known & capability::kScripts) != 0) {
-        ask_scripts(from.peer_address);
+        ask_scripts(from);
       }
       if ((known & capability::kFunctions) != 0) {
         tell_digest(from.peer_address);

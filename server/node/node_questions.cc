@@ -337,15 +337,7 @@ void Node::answer_control(const LinkHello& from, const ControlMessage& message) 
     hear_yielding(from.node);
     return;
   }
-  if (const auto* script = std::get_if<KeepScript>(&message)) {
-    take_script(script->body);
-    return;
-  }
-  if (std::holds_alternative<AskScripts>(message)) {
-    tell_scripts(from.peer_address);
-    return;
-  }
-  if (answer_libraries(from, message)) {
+  if (answer_scripts(from, message) || answer_libraries(from, message)) {
     return;
   }
   if (const auto* work = std::get_if<StillAtIt>(&message)) {

@@ -1,9 +1,12 @@
-// Scripts that SCRIPT LOAD brought to any node: all keep them, also over restarts.
+// Scripts that SCRIPT LOAD brought to any node: all keep them, also over restarts, until any is
+// told SCRIPT FLUSH. See ScriptStore.
+#include <algorithm>
 #include <optional>
 #include <string>
+#include <unordered_set>
 #include <utility>
 
-#include "protocol/resp/number.h"
+#include "server/lua/script_bytes.h"
 #include "server/lua/script_store.h"
 #include "server/node/backup_files.h"
 #include "server/node/node.h"
@@ -12,29 +15,8 @@ namespace kindred {
 
 namespace {
 
-/// Larger ones stay where they were loaded.
-constexpr size_t kToldBytesMax = size_t{1} << 20;
-
-/// Takes the next script off a file; null where its bytes are damaged.
-ScriptStore::Known next_script(std::string_view* file) {
-  const size_t line = file->find('\n');
-  const size_t blank = file->find(' ');
-  if (line == std::string_view::npos || blank > line) {
-    return nullptr;
-  }
-  const auto size = parse_int64(file->substr(blank + 1, line - blank - 1));
-  const std::string_view rest = file->substr(line + 1);
-  if (!size || *size < 0 || static_cast<uint64_t>(*size) > rest.size()) {
-    return nullptr;
-  }
-  std::string flaw;
-  ScriptStore::Known script = make_script(rest.substr(0, static_cast<size_t>(*size)), &flaw);
-  if (script == nullptr || script->sha != file->substr(0, blank)) {
-    return nullptr;
-  }
-  file->remove_prefix(line + 1 + script->body.size());
-  return script;
-}
+/// A large script is taken to travel at least so fast. It is not sent again meanwhile.
+constexpr uint64_t kScriptBytesPerUs = 2;
 
 }  // namespace
 
@@ -53,80 +35,164 @@ void Node::load_scripts() {
   if (file && file->empty()) {
     tell("is empty");  // no node writes it so
   }
-  std::string_view rest = file ? std::string_view(*file) : std::string_view();
-  while (!rest.empty()) {
-    ScriptStore::Known script = next_script(&rest);
-    if (script == nullptr || !scripts_->add(std::move(script), true)) {
-      tell("is damaged from byte " + std::to_string(file->size() - rest.size()) + " on");
-      return;
-    }
+  if (!file) {
+    return;
+  }
+  ScriptStore::Kept kept;
+  if (const size_t sound = decode_scripts_file(*file, &kept); sound != file->size()) {
+    tell("is damaged from byte " + std::to_string(sound) + " on");
+  }
+  scripts_->hear_flush(kept.flushed_ms);
+  for (ScriptStore::Stamped& one : kept.scripts) {
+    scripts_->hear(std::move(one));
   }
 }
 
 /// Any thread.
 std::string Node::scripts_file() const {
-  std::string file;
-  for (const ScriptStore::Known& script : scripts_->kept()) {
-    file += script->sha + " " + std::to_string(script->body.size()) + "\n" + script->body;
-  }
-  return file;
+  return encode_scripts_file(scripts_->kept());
 }
 
 void Node::save_scripts() {
-  if (!background_) {
-    return;  // the node stops
+  if (!background_ || is_scripts_save_due_.exchange(true)) {
+    return;  // the node stops, or a save that has not begun takes this along
   }
   background_->post([this] {
-    const std::string file = scripts_file();
-    if (file.empty()) {  // flushed meanwhile; an empty file would be taken for a damaged one
-      static_cast<void>(directory_->remove(kScriptsFile));
-      return;
-    }
-    const std::string error = directory_->write(kScriptsFile, file);
+    is_scripts_save_due_ = false;
+    const std::string error = directory_->write(kScriptsFile, scripts_file());
     if (!error.empty()) {
       log_.warning("Scripts are not saved: " + error);
     }
   });
 }
 
-bool Node::takes_scripts(NodeId member) const {
-  const auto known = capabilities_.find(member);
-  return member != self_ && known != capabilities_.end() &&
-         (known->second & capability::kScripts) != 0;
+bool Node::peer_can(NodeId peer, uint64_t wanted) const {
+  const auto known = capabilities_.find(peer);
+  return peer != self_ && known != capabilities_.end() && (known->second & wanted) != 0;
 }
 
 void Node::keep_script(const Script& script) {
-  save_scripts();
-  if (script.body.size() > kToldBytesMax) {
-    return;
+  const uint64_t stamp_ms = scripts_->stamp_of(script.sha);
+  if (stamp_ms == 0) {
+    return;  // flushed meanwhile
   }
-  const std::string frame = control_frame(origin(), KeepScript{script.body});
+  save_scripts();
   for (const MemberStatus& status : shared_.member_statuses()) {
-    if (status.up && takes_scripts(status.id)) {
-      send_frame(status.id, frame);
+    const auto address = peer_addresses_.find(status.id);
+    if (status.up && address != peer_addresses_.end()) {
+      tell_script(status.id, address->second, script, stamp_ms);
     }
   }
 }
 
-void Node::take_script(std::string_view body) {
+void Node::tell_script_flush() {
+  save_scripts();
+  for (const MemberStatus& status : shared_.member_statuses()) {
+    if (status.up) {
+      compare_scripts(status.id);
+    }
+  }
+}
+
+void Node::tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms) {
+  if (!peer_can(peer, capability::kScripts)) {
+    return;
+  }
+  if (script.body.size() > kPartBytes) {
+    uint64_t& until_us = scripts_travel_until_us_[peer];
+    until_us = std::max(until_us, Loop::mono_us()) + script.body.size() / kScriptBytesPerUs;
+  }
+  links_->send(to, peer_can(peer, capability::kScriptStamps)
+                       ? control_frame(origin(), ScriptTold{stamp_ms, script.body})
+                       : control_frame(origin(), KeepScript{script.body}));
+}
+
+/// Those that it lacks, and has room for.
+void Node::tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known) {
+  const std::unordered_set<std::string_view> shas(known.shas.begin(), known.shas.end());
+  const auto travel = scripts_travel_until_us_.find(peer);
+  const bool large_ones_travel =
+      travel != scripts_travel_until_us_.end() && travel->second > Loop::mono_us();
+  const ScriptStore::Kept kept = scripts_->kept();
+  for (const auto& [script, stamp_ms] : kept.scripts) {
+    const size_t size = script->body.size();
+    if (!shas.contains(script->sha) && size < known.room_bytes &&
+        (size <= kPartBytes || !large_ones_travel)) {
+      tell_script(peer, to, *script, stamp_ms);
+    }
+  }
+}
+
+void Node::compare_scripts(NodeId peer) {
+  if (peer_can(peer, capability::kScriptStamps)) {
+    send_frame(peer,
+               control_frame(origin(), ScriptsDigest{scripts_->flushed_ms(), scripts_->digest()}));
+  }
+}
+
+/// Of a member that was taken for down.
+void Node::tell_missed_scripts(NodeId peer, const Address& to) {
+  scripts_travel_until_us_.erase(peer);
+  if (peer_can(peer, capability::kScriptStamps)) {
+    compare_scripts(peer);
+  } else {
+    tell_scripts(peer, to, {});
+  }
+}
+
+void Node::ask_scripts(const LinkHello& peer) {
+  if (!peer_can(peer.node, capability::kScriptStamps)) {
+    return links_->send(peer.peer_address, control_frame(origin(), AskScripts{}));
+  }
+  const ScriptStore::Kept kept = scripts_->kept();
+  ScriptsKnown known{kept.flushed_ms, scripts_->room_bytes(), {}};
+  for (const ScriptStore::Stamped& one : kept.scripts) {
+    known.shas.push_back(one.script->sha);
+  }
+  links_->send(peer.peer_address, control_frame(origin(), std::move(known)));
+}
+
+/// One that an earlier version tells has no stamp, and counts as loaded right after the last flush.
+void Node::hear_script(std::string_view body, std::optional<uint64_t> stamp_ms) {
   std::string flaw;
-  ScriptStore::Known script = make_script(body, &flaw);
-  if (script != nullptr && !scripts_->keeps(script->sha) && scripts_->add(script, true)) {
+  const ScriptStore::Known script = make_script(body, &flaw);
+  const uint64_t told_ms = stamp_ms.value_or(scripts_->flushed_ms() + 1);
+  if (script != nullptr && told_ms > scripts_->stamp_of(script->sha) &&
+      scripts_->hear({script, told_ms})) {
     save_scripts();
   }
 }
 
-void Node::tell_scripts(const Address& to) {
-  for (const ScriptStore::Known& script : scripts_->kept()) {
-    if (script->body.size() <= kToldBytesMax) {
-      links_->send(to, control_frame(origin(), KeepScript{script->body}));
-    }
+void Node::hear_script_flush(uint64_t flushed_ms) {
+  if (scripts_->hear_flush(flushed_ms)) {
+    save_scripts();
+    post_to_all([](Worker& worker) { worker.hub().scripts().engine().forget_compiled(); });
   }
 }
 
-/// Of a peer that this run of the node meets for the first time.
-void Node::ask_scripts(const Address& from) {
-  links_->send(from, control_frame(origin(), AskScripts{}));
+bool Node::answer_scripts(const LinkHello& from, const ControlMessage& message) {
+  if (const auto* theirs = std::get_if<ScriptsDigest>(&message)) {
+    hear_script_flush(theirs->flushed_ms);
+    if (theirs->digest != scripts_->digest()) {
+      ask_scripts(from);
+    }
+  } else if (const auto* known = std::get_if<ScriptsKnown>(&message)) {
+    hear_script_flush(known->flushed_ms);
+    if (known->flushed_ms < scripts_->flushed_ms()) {
+      compare_scripts(from.node);  // it asks again once it has flushed
+    } else {
+      tell_scripts(from.node, from.peer_address, *known);
+    }
+  } else if (const auto* told = std::get_if<ScriptTold>(&message)) {
+    hear_script(told->body, told->stamp_ms);
+  } else if (const auto* plain = std::get_if<KeepScript>(&message)) {
+    hear_script(plain->body, std::nullopt);
+  } else if (std::holds_alternative<AskScripts>(message)) {
+    tell_missed_scripts(from.node, from.peer_address);
+  } else {
+    return false;
+  }
+  return true;
 }
 
 }  // namespace kindred

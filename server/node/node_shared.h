@@ -92,6 +92,7 @@ class NodeControl {
   virtual void poll(Asker asker, Question question) = 0;
   virtual void tell_changes(Changes changes) = 0;
   virtual void keep_script(const Script& script) = 0;
+  virtual void tell_script_flush() = 0;
   virtual void tell_libraries(Asker asker, const LibraryNews& news) = 0;
   virtual void stop() = 0;
   /// A worker's copies became whole, or stopped being so.

@@ -26,6 +26,9 @@ enum class ControlKind : uint8_t {
   kLibrariesDigest = 11,
   kLibrariesKnown = 12,
   kLibrariesTold = 13,
+  kScriptsDigest = 14,
+  kScriptsKnown = 15,
+  kScriptTold = 16,
 };
 
 void write_actors(ByteWriter& writer, ControlKind kind, uint64_t id,
@@ -44,6 +47,36 @@ std::vector<ActorId> read_actors(ByteReader& reader) {
     actor = reader.u64();
   }
   return actors;
+}
+
+void write_of_scripts(ByteWriter& writer, const ControlMessage& message) {
+  if (const auto* own = std::get_if<ScriptsDigest>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kScriptsDigest));
+    writer.u64(own->flushed_ms);
+    writer.u64(own->digest);
+  } else if (const auto* known = std::get_if<ScriptsKnown>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kScriptsKnown));
+    writer.u64(known->flushed_ms);
+    writer.u64(known->room_bytes);
+    writer.varint(known->shas.size());
+    for (const std::string& sha : known->shas) {
+      writer.sized(sha);
+    }
+  } else if (const auto* told = std::get_if<ScriptTold>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kScriptTold));
+    writer.u64(told->stamp_ms);
+    writer.sized(told->body);
+  }
+}
+
+ScriptsKnown read_scripts_known(ByteReader& reader) {
+  constexpr size_t kShaBytes = 40;
+  ScriptsKnown known{reader.u64(), reader.u64(), {}};
+  known.shas.resize(reader.count(kShaBytes));
+  for (std::string& sha : known.shas) {
+    sha = reader.sized();
+  }
+  return known;
 }
 
 }  // namespace
@@ -121,6 +154,8 @@ std::string encode_control(const ControlMessage& message) {
     writer.sized(told->news);
   } else if (std::holds_alternative<Yielding>(message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kYielding));
+  } else {
+    write_of_scripts(writer, message);
   }
   return bytes;
 }
@@ -182,6 +217,15 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       return reader.complete();
     case ControlKind::kAskScripts:
       *message = AskScripts{};
+      return reader.complete();
+    case ControlKind::kScriptsDigest:
+      *message = ScriptsDigest{reader.u64(), reader.u64()};
+      return reader.complete();
+    case ControlKind::kScriptsKnown:
+      *message = read_scripts_known(reader);
+      return reader.complete();
+    case ControlKind::kScriptTold:
+      *message = ScriptTold{reader.u64(), std::string(reader.sized())};
       return reader.complete();
     case ControlKind::kLibrariesDigest:
       *message = LibrariesDigest{reader.u64()};

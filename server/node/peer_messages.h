@@ -35,7 +35,8 @@ inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceiling
 inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
 inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the first owner
 inline constexpr uint64_t kMostKeys = 524288;  // runs transactions of more than 1,024 keys
-inline constexpr uint64_t kDifferences = 1048576;  // takes DifferenceFetch
+inline constexpr uint64_t kDifferences = 1048576;   // takes DifferenceFetch
+inline constexpr uint64_t kScriptStamps = 2097152;  // takes ScriptsDigest and its relatives
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -44,7 +45,7 @@ inline constexpr uint64_t kCapabilities =
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
     capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys |
-    capability::kDifferences;
+    capability::kDifferences | capability::kScriptStamps;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {
@@ -104,7 +105,7 @@ struct BackupReply {
   friend bool operator==(const BackupReply&, const BackupReply&) = default;
 };
 
-/// "SCRIPT LOAD brought this."
+/// "SCRIPT LOAD brought this." To and from versions without capability::kScriptStamps.
 struct KeepScript {
   std::string body;
   friend bool operator==(const KeepScript&, const KeepScript&) = default;
@@ -112,6 +113,26 @@ struct KeepScript {
 /// "Which scripts do you keep?" Each comes as a KeepScript.
 struct AskScripts {
   friend bool operator==(const AskScripts&, const AskScripts&) = default;
+};
+
+/// "Scripts were last flushed then, and those that I keep come to this." Who keeps others answers
+/// by ScriptsKnown.
+struct ScriptsDigest {
+  uint64_t flushed_ms = 0;
+  uint64_t digest = 0;
+  friend bool operator==(const ScriptsDigest&, const ScriptsDigest&) = default;
+};
+/// "I keep these: tell me the rest." Each comes as a ScriptTold.
+struct ScriptsKnown {
+  uint64_t flushed_ms = 0;
+  uint64_t room_bytes = UINT64_MAX;
+  std::vector<std::string> shas;
+  friend bool operator==(const ScriptsKnown&, const ScriptsKnown&) = default;
+};
+struct ScriptTold {
+  uint64_t stamp_ms = 0;
+  std::string body;
+  friend bool operator==(const ScriptTold&, const ScriptTold&) = default;
 };
 
 /// "What I know of libraries of functions comes to this." Who knows something else answers by
@@ -132,9 +153,10 @@ struct LibrariesTold {
 };
 
 /// Questions of one node's server to another's, apart from data and membership.
-using ControlMessage = std::variant<CountKeys, CountKeysReply, AskActors, ActorsReply, Yielding,
-                                    MakeBackup, BackupReply, StillAtIt, KeepScript, AskScripts,
-                                    LibrariesDigest, LibrariesKnown, LibrariesTold>;
+using ControlMessage =
+    std::variant<CountKeys, CountKeysReply, AskActors, ActorsReply, Yielding, MakeBackup,
+                 BackupReply, StillAtIt, KeepScript, AskScripts, LibrariesDigest, LibrariesKnown,
+                 LibrariesTold, ScriptsDigest, ScriptsKnown, ScriptTold>;
 
 /// Payloads of frames of kind kHello and kControl. Decoding is false for anything malformed.
 std::string encode_hello(const LinkHello& hello);

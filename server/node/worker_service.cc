@@ -147,6 +147,10 @@ void WorkerService::keep_script(std::shared_ptr<const Script> script) {
   at_node([&node = worker_.control(), kept = std::move(script)] { node.keep_script(*kept); });
 }
 
+void WorkerService::tell_script_flush() {
+  at_node([&node = worker_.control()] { node.tell_script_flush(); });
+}
+
 void WorkerService::tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) {
   at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
            told = std::move(news)] { node.tell_libraries(asker, *told); });

@@ -44,6 +44,7 @@ class WorkerService final : public NodeService {
   void announce(Question question) override { poll(0, std::move(question)); }
   void tell_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script> script) override;
+  void tell_script_flush() override;
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) override;
   void shut_down() override;
 

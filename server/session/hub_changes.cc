@@ -60,6 +60,9 @@ Tally SessionHub::answer(const Question& question) {
   Tally tally;
   switch (question.kind) {
     case Question::Kind::kNothing:
+      if (!words.empty() && !scripts().store().keeps(words[0])) {
+        tally[""] = 1;
+      }
       break;
     case Question::Kind::kClaim:
       script_claims_.claim(question.number, service().mono_ms());

@@ -128,6 +128,8 @@ class NodeService {
   virtual void tell_changes(Changes changes) = 0;
   /// Of a script that SCRIPT LOAD brought: the other nodes keep it too, and this one over restarts.
   virtual void keep_script(std::shared_ptr<const Script> script) = 0;
+  /// The same of SCRIPT FLUSH.
+  virtual void tell_script_flush() = 0;
   /// Of libraries that were changed here: the other nodes hear of it, and this one keeps it over
   /// restarts. status_done() tells when it does.
   virtual void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) = 0;

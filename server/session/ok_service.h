@@ -80,6 +80,7 @@ class OkService final : public NodeService {
   void announce(Question) override {}
   void tell_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script>) override {}
+  void tell_script_flush() override {}
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
     client_.status_done(token, "");
   }

@@ -52,7 +52,9 @@ class BackupTest(unittest.TestCase):
         client_of(nodes[0]).rpush("long", *before)
         client_of(nodes[0]).lpop("long")
         client_of(nodes[0]).function_load(FUNCTION)
-        sha = client_of(nodes[0]).script_load("return 7")
+        flushed = client_of(nodes[0]).script_load("return 6")
+        client_of(nodes[1]).script_flush()
+        sha = client_of(nodes[0]).script_load("return 7 --" + "x" * 2_000_000)
         client_of(nodes[0], 3).set("k1", "of another")
         client_of(nodes[0]).swapdb(3, 4)
         rows = self.backup(nodes[2], "first")
@@ -77,7 +79,7 @@ class BackupTest(unittest.TestCase):
                 self.assertEqual(client_of(node, 4).get("k1"), b"of another")
                 self.assertEqual(client_of(node).lrange("long", 0, -1), [key.encode() for key in before][1:])
                 wait_until(lambda at=node: client_of(at).function_list() != [], 10, "functions")
-                wait_until(lambda at=node: client_of(at).script_exists(sha) == [True], 10, "scripts")
+                wait_until(lambda at=node: client_of(at).script_exists(sha, flushed) == [True, False], 10, "scripts")
             if restart == 0:
                 write(client_of(nodes[0]), {"k0": b"since"})
                 before["k0"] = b"since"

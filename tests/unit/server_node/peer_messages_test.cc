@@ -22,6 +22,9 @@ TEST(PeerMessages, SurviveTheirBytes) {
                                      StillAtIt{14},
                                      KeepScript{"return 1"},
                                      AskScripts{},
+                                     ScriptsDigest{16, 17},
+                                     ScriptsKnown{18, 19, {std::string(40, 'a')}},
+                                     ScriptTold{20, "return 2"},
                                      LibrariesDigest{15},
                                      LibrariesKnown{true, "these"},
                                      LibrariesTold{"those"}};

@@ -121,6 +121,7 @@ class ScriptedService final : public NodeService {
   void visit_hubs(ClientToken token, HubVisit) override { other_tokens_.push_back(token); }
   void run_at_hubs(std::function<void(SessionHub&)>) override {}
   void keep_script(std::shared_ptr<const Script>) override {}
+  void tell_script_flush() override {}
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
     other_tokens_.push_back(token);
   }

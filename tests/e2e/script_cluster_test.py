@@ -1,0 +1,50 @@
+"""What scripts mean to other nodes and other clients."""
+
+import unittest
+
+import redis
+from harness.cluster import Cluster
+from harness.wait import wait_until
+
+DIRECTIVES = {"workers": 2, "request-timeout-ms": 10000}
+
+
+def large(number):
+    return f"return {number} --" + "x" * 5_000_000
+
+
+class LoadedScriptsTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(3, DIRECTIVES))
+        self.clients = [self.enterContext(redis.Redis(port=port)) for port in self.cluster.ports]
+
+    def known(self, *digests):
+        return [client.script_exists(*digests) for client in self.clients]
+
+    def test_all_nodes_have_heard_by_the_answer(self):
+        for number in range(30):
+            digest = self.clients[number % 3].script_load(large(1) if number < 3 else "return 1")
+            self.assertEqual(self.known(digest), [[True]] * 3)
+            self.assertEqual(self.clients[0].evalsha(digest, 0), 1)
+            self.clients[number % 2].script_flush()
+            self.assertEqual(self.known(digest), [[False]] * 3)
+
+    def test_a_node_that_was_away_catches_up_and_brings_nothing_back(self):
+        first = self.clients[0]
+        flushed, again = first.script_load("return 1"), first.script_load("return 2")
+        self.assertEqual(self.cluster.nodes[2].stop(), 0)
+        first.script_flush()
+        first.script_load("return 2")
+        new = first.script_load(large(3))
+        self.assertEqual([node.stop() for node in self.cluster.nodes[:2]], [0, 0])
+        self.cluster.start()
+        wait_until(lambda: self.known(flushed, again, new) == [[False, True, True]] * 3, 30, "all know the same")
+
+    def test_a_flush_disturbs_no_script_under_way(self):
+        script = "for i = 1, 1e5 do end return redis.call('INCR', KEYS[1])"
+        connection = self.clients[0].connection_pool.get_connection("EVAL")
+        self.addCleanup(connection.disconnect)
+        connection.send_packed_command(connection.pack_commands([("EVAL", script, 1, "count")] * 100))
+        for number in range(1, 101):
+            self.clients[1].script_flush()
+            self.assertEqual(connection.read_response(), number)
