@@ -109,6 +109,7 @@ bool ScriptRun::carry_out(Call& call) {
     if (place_->runner->is_aborted()) {
       return true;
     }
+    note_partitions(*spec);
     has_sent_write_ = has_sent_write_ || spec->has(CommandFlag::kWrite);
     return run_at_node(call, *spec);
   }

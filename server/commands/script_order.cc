@@ -3,8 +3,11 @@
 #include <utility>
 
 #include "protocol/command/errors.h"
+#include "protocol/command/introspection.h"
 #include "server/commands/script_run.h"
+#include "server/lua/runner.h"
 #include "server/lua/script_bugs.h"
+#include "server/session/script_session.h"
 
 namespace kindred {
 
@@ -132,6 +135,35 @@ bool ScriptRun::admit(Call& call) {
     stand_aside(call);
   }
   return false;
+}
+
+/// Of the command that it calls.
+void ScriptRun::note_partitions(const CommandSpec& spec) {
+  const std::span<const std::string_view> args = place_->runner->arguments();
+  if (is_on_keys(spec)) {
+    for_each_key(spec, args, [&](size_t index) {
+      const KeyRef key = place_->session->key(args[index]);
+      used_partitions_.emplace(key.database, key.partition);
+    });
+  }
+}
+
+/// For the partitions of all keys that it names or has used.
+void ScriptRun::turn_busy_if_slow(Call& call) {
+  if (!is_slow(call)) {
+    return;
+  }
+  if (runs_apart_ && !is_busy_) {
+    for (const std::string_view name : key_names_) {
+      used_partitions_.emplace(database_, hub_.layout().client_key(database_, name).partition);
+    }
+  } else if (!is_busy_ && keys_.size() > 0) {
+    used_partitions_.emplace(keys_.first_key().database, keys_.first_key().partition);
+  }
+  for (const auto& [database, partition] : std::exchange(used_partitions_, {})) {
+    is_busy_ = true;
+    hub_.scripts().begin_busy({session_.info().id, database, partition, is_function(), sequence_});
+  }
 }
 
 }  // namespace kindred

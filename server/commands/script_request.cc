@@ -43,8 +43,7 @@ std::optional<ScriptRequest> request_to_run(Call& call, RunnableScript script, i
                        .command = call.args(),
                        .keys = keys,
                        .args = call.args().subspan(kFirstKey + keys.size()),
-                       .reads_only = is_ro_command || flags.no_writes,
-                       .is_ro_command = is_ro_command};
+                       .reads_only = is_ro_command || flags.no_writes};
 }
 
 std::optional<ScriptRequest> script_request(Call& call) {

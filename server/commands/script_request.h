@@ -28,8 +28,7 @@ struct ScriptRequest {
   std::span<const std::string_view> command;  // all of it
   std::span<const std::string_view> keys;
   std::span<const std::string_view> args;
-  bool reads_only = false;     // no command may write
-  bool is_ro_command = false;  // EVAL_RO and its like
+  bool reads_only = false;  // no command may write
 };
 
 /// Checks how many keys EVAL or FCALL was given. False where the error is written.

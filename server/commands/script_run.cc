@@ -40,7 +40,6 @@ ScriptRun::ScriptRun(Call& call, ScriptRequest request, ScriptKeys* of_queue)
       key_names_(request.keys),
       args_(request.args),
       reads_only_(request.reads_only),
-      is_ro_command_(request.is_ro_command),
       is_of_queue_(of_queue != nullptr),
       reads_quorum_(reads_only_ || is_of_queue_ || !call.hub().scripts().is_writer(script_.id())),
       sequence_(call.sequence()),
@@ -52,7 +51,7 @@ ScriptRun::ScriptRun(Call& call, ScriptRequest request, ScriptKeys* of_queue)
 
 ScriptRun::~ScriptRun() {
   hub_.scripts().note_ended(this);
-  is_busy_ = false;  // one that has not left by now goes with its worker
+  is_busy_ = false;  // one that has not left by now goes with its client or its worker
   claim_.reset();
   if (std::exchange(is_among_workers_, false)) {
     static_cast<void>(hub_.script_turns().leave(line_, {&hub_, line_token_}));
@@ -79,13 +78,7 @@ void ScriptRun::leave() {
   }
   answer_sharers(failure(OutcomeCode::kNoQuorumWrite));  // if any are left
   if (std::exchange(is_busy_, false)) {
-    const auto end_busy = [id = session_.info().id, sequence = sequence_](SessionHub& hub) {
-      std::erase_if(hub.scripts().busy(), [&](const WorkerScripts::Busy& busy) {
-        return busy.client_id == id && busy.sequence == sequence;
-      });
-    };
-    end_busy(hub_);  // before its client's next command
-    hub_.service().run_at_hubs(end_busy);
+    hub_.scripts().end_busy(session_.info().id, sequence_);
   }
   give_place_back();
   if (const auto ticket = std::exchange(claim_, std::nullopt)) {
@@ -360,16 +353,6 @@ void ScriptRun::end_if_unwanted(Call& call) {
     if (hub_.is_stopping() && !is_needed_by_exec(call)) {
       place_->runner->abort("the node is stopping");
     }
-  }
-}
-
-/// One that only reads may be dropped with its client, and is in nobody's way.
-void ScriptRun::turn_busy_if_slow(Call& call) {
-  if (is_slow(call) && !is_busy_ && !runs_apart_ && keys_.size() > 0 && !is_ro_command_) {
-    is_busy_ = true;
-    const WorkerScripts::Busy busy{session_.info().id, keys_.first_key().database,
-                                   keys_.first_key().partition, is_function(), sequence_};
-    call.service().run_at_hubs([busy](SessionHub& hub) { hub.scripts().busy().push_back(busy); });
   }
 }
 

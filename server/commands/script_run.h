@@ -3,9 +3,11 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/commands/script_keys.h"
@@ -98,7 +100,6 @@ class ScriptRun final : public Task, private RunningScript {
   bool is_slow(Call& call) const;
   bool is_abandoned(Call& call);
   void end_if_unwanted(Call& call);
-  void turn_busy_if_slow(Call& call);
   void take_reply(Call& call);
   void end_script(Call& call);
   void write(Call& call);
@@ -122,6 +123,8 @@ class ScriptRun final : public Task, private RunningScript {
   void defer();
   bool is_held_back() const;
   bool admit(Call& call);
+  void note_partitions(const CommandSpec& spec);
+  void turn_busy_if_slow(Call& call);
 
   // script_sharing.cc
   void count_sharers();
@@ -148,7 +151,6 @@ class ScriptRun final : public Task, private RunningScript {
   std::vector<std::string> own_arguments_;     // what these are views of, if not of the input
   std::vector<std::string_view> own_request_;  // of own_arguments_
   bool reads_only_;
-  bool is_ro_command_;
   bool is_of_queue_;
   End end_ = End::kNotYet;
   uint64_t began_us_ = 0;
@@ -165,6 +167,8 @@ class ScriptRun final : public Task, private RunningScript {
   bool is_killed_ = false;
   bool has_given_up_ = false;
   bool is_busy_ = false;  // see WorkerScripts::Busy
+  /// Databases and partitions that it has used apart, since it last made some busy.
+  std::set<std::pair<uint8_t, uint16_t>> used_partitions_;
   Wait wait_ = Wait::kLine;
   bool is_in_line_ = false;
   bool is_among_workers_ = false;  // in ScriptTurns

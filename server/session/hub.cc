@@ -108,6 +108,7 @@ void SessionHub::release_if_over(Session& session) {
 /// Only once nothing is asked for any more, so that no late answer can find another session.
 [[gnu::noinline]] void SessionHub::release(SessionId id) {
   Place& place = places_[id.index];
+  scripts().end_busy(place.session->info().id, std::nullopt);  // EVAL_RO goes with its client
   place.session.reset();
   ++place.generation;
   free_places_.push_back(id.index);

@@ -44,6 +44,32 @@ void WorkerScripts::note_writer(const std::string& id) {
   writers_.insert(id);
 }
 
+void WorkerScripts::begin_busy(const Busy& busy) {
+  if (std::ranges::find(busy_, busy) != busy_.end()) {
+    return;
+  }
+  busy_.push_back(busy);
+  hub_.service().run_at_hubs([own = &hub_, busy](SessionHub& hub) {
+    if (&hub != own) {
+      hub.scripts().busy_.push_back(busy);
+    }
+  });
+}
+
+void WorkerScripts::end_busy(uint64_t client_id, std::optional<uint32_t> sequence) {
+  const auto has_ended = [client_id, sequence](const Busy& busy) {
+    return busy.client_id == client_id && busy.sequence == sequence.value_or(busy.sequence);
+  };
+  if (std::erase_if(busy_, has_ended) == 0) {
+    return;
+  }
+  hub_.service().run_at_hubs([own = &hub_, has_ended](SessionHub& hub) {
+    if (&hub != own) {
+      std::erase_if(hub.scripts().busy_, has_ended);
+    }
+  });
+}
+
 WorkerScripts::Place* WorkerScripts::take_place() {
   if (!free_places_.empty()) {
     Place* const place = free_places_.back();

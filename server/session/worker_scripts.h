@@ -3,6 +3,7 @@
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
@@ -98,8 +99,13 @@ class WorkerScripts {
     uint16_t partition = 0;
     bool is_function = false;
     uint32_t sequence = 0;  // of the script, among its client's commands
+    friend bool operator==(const Busy&, const Busy&) = default;
   };
   std::vector<Busy>& busy() { return busy_; }
+  /// Here at once, and soon at the other workers.
+  void begin_busy(const Busy& busy);
+  /// The same. Without `sequence`: of all scripts of that client.
+  void end_busy(uint64_t client_id, std::optional<uint32_t> sequence);
 
   void note_running(RunningScript* script) { running_.push_back(script); }
   void note_ended(RunningScript* script) { std::erase(running_, script); }

@@ -1,9 +1,11 @@
 """What scripts mean to other nodes and other clients."""
 
+import socket
 import unittest
 
 import redis
-from harness.cluster import Cluster
+from harness.cluster import Cluster, redis_cli
+from harness.side_by_side import encoded
 from harness.wait import wait_until
 
 DIRECTIVES = {"workers": 2, "request-timeout-ms": 10000}
@@ -48,3 +50,32 @@ class LoadedScriptsTest(unittest.TestCase):
         for number in range(1, 101):
             self.clients[1].script_flush()
             self.assertEqual(connection.read_response(), number)
+
+
+class BusyTest(unittest.TestCase):
+    ENDLESS = (  # and the keys whose partitions are busy
+        (["EVAL_RO", "while true do end", 1, "a"], "a"),
+        (["EVAL", "while true do end", 2, "a", "b"], "ab"),
+        (["EVAL", "redis.call('GET', 'b') while true do end", 1, "a"], "ab"),
+        (["EVAL_RO", "while true do redis.call('GET', 'a') redis.call('GET', 'b') end", 0], "ab"),
+    )
+
+    def test_a_slow_script_makes_its_partitions_busy_until_it_ends(self):
+        port, = self.enterContext(Cluster(1, {**DIRECTIVES, "busy-reply-threshold": 50})).ports
+
+        def wait_for_busy(keys):
+            # Connections go to the workers in turn, so each key is asked at both.
+            wait_until(lambda: all(("BUSY" in redis_cli(port, "GET", f"{{{key}}}x")) == (key in keys)
+                                   for key in "aabbcc"), 20, f"just '{keys}' are busy")
+
+        for words, keys in self.ENDLESS:
+            for is_killed in (True, False):
+                with self.subTest(words=words, is_killed=is_killed):
+                    with socket.create_connection(("127.0.0.1", port), 20) as client:
+                        client.sendall(encoded(words))
+                        wait_for_busy(keys)
+                        if is_killed:
+                            self.assertEqual(redis_cli(port, "SCRIPT", "KILL"), "OK")
+                            self.assertIn(b"killed", client.recv(1000))
+                            wait_for_busy("")
+                    wait_for_busy("")

@@ -112,5 +112,16 @@ TEST_F(ScriptsTest, RunsToItsEndThoughItsClientIsGone) {
   EXPECT_EQ(worker_.service().asked()[2].key, "b");
 }
 
+TEST_F(ScriptsTest, OneThatIsDroppedWithItsClientLeavesNothingBusy) {
+  receive(session_, request({"EVAL_RO", "while true do end", "1", "a"}));
+  answer_value(0, "v");
+  worker_.service().pass_ms(6000);
+  worker_.hub().begin_turn();
+  EXPECT_TRUE(say(worker_.connect(), "GET a").starts_with("-BUSY"));
+  worker_.hub().close(session_.id());
+  worker_.hub().begin_turn();
+  EXPECT_TRUE(worker_.hub().scripts().busy().empty());
+}
+
 }  // namespace
 }  // namespace kindred
