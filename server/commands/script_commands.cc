@@ -211,16 +211,11 @@ bool ScriptRun::run_on_keys(Call& call, const CommandSpec& spec) {
 
 /// Of a command that names no key.
 bool ScriptRun::run_beside_keys(Call& call, const CommandSpec& spec) {
-  if (is_of_queue_ && spec.has(CommandFlag::kReadonly) && keys_.has_written()) {
-    run_apart(call);  // KEYS and its like must see what the queue has written
-    return false;
-  }
-  if (!spec.needs_cluster || !has_effect(spec)) {
+  // KEYS and its like must see what was written. FLUSHDB and its like take effect at once, so the
+  // script could not begin again.
+  const bool needs_the_writes = spec.has(CommandFlag::kReadonly) && keys_.has_written();
+  if (!spec.needs_cluster || (!needs_the_writes && !has_effect(spec))) {
     return run_at_node(call, spec);
-  }
-  // It takes effect at once, so the script can't begin again.
-  if (keys_.size() > 0) {
-    return give_up("a script can't run '" + std::string(spec.name) + "' beside commands on keys");
   }
   run_apart(call);
   return false;

@@ -537,8 +537,6 @@ class ScriptsTest(unittest.TestCase):
             "local sum = redis.call('GET', KEYS[1]) or 0; redis.call('DBSIZE'); redis.call('SCAN', 0) "
             "redis.call('SET', KEYS[1], sum + 1); return sum + 1", 1, "{whole}") for _ in range(10)))
         self.assertEqual(sorted(seen), list(range(1, 61)))
-        with self.assertRaisesRegex(redis.ResponseError, "beside commands on keys"):
-            self.clients[0].eval("redis.call('SET', KEYS[1], 0); redis.call('FLUSHALL')", 1, "{whole}")
         with self.assertRaisesRegex(redis.ResponseError, "too often"):
             self.clients[0].eval("while true do redis.call('INCR', KEYS[1]) end", 1, "{whole}")
         self.assertEqual(self.clients[0].get("{whole}"), b"60")
