@@ -4,7 +4,7 @@ import threading
 import unittest
 
 import redis
-from harness.cluster import Cluster
+from harness.cluster import Cluster, redis_cli
 
 CLIENTS = 4
 INCREMENTS = 25
@@ -127,3 +127,8 @@ class WatchTest(unittest.TestCase):
             with self.assertRaisesRegex(redis.exceptions.ExecAbortError, "one partition"):
                 pipeline.execute()
         self.assertEqual(other.mget("{tag}a", "elsewhere"), [b"1", b"1"])
+
+    def test_a_watch_over_several_partitions_lets_no_write_through_and_says_what_to_do(self):
+        said = redis_cli(self.cluster.ports[0], stdin="WATCH {x}a {y}b\nMULTI\nSET {x}a 1\nEXEC\n")
+        self.assertRegex(said, "EXECABORT.*hash tag.*TOGETHER")
+        self.assertIsNone(self.clients[1].get("{x}a"))
