@@ -3,8 +3,6 @@
 import re
 import shutil
 
-from harness.cluster import redis_cli
-from harness.wait import wait_until
 from program_case import APPS, NODE_PACKAGES, TIMEOUT_S, ProgramCase
 
 MODULES = NODE_PACKAGES / "node_modules"
@@ -25,7 +23,8 @@ class StoresTest(ProgramCase):
 
 
 class OwnSuitesTest(ProgramCase):
-    """These suites take any broken connection for a failure, so the node dies between two runs."""
+    """These suites take a broken connection for a failure. So the test in which the node dies may run
+    again, and no other."""
 
     def setUp(self):
         super().setUp()
@@ -34,19 +33,20 @@ class OwnSuitesTest(ProgramCase):
         self.suite.mkdir()
         (self.suite / "node_modules").symlink_to(MODULES)
 
-    def assert_suite_passes(self):
-        vitest = self.start("node", MODULES / "vitest" / "vitest.mjs", "run", "--root", self.suite,
-                            "--testTimeout", TIMEOUT_S * 1000)
-        self.assert_ends_well(vitest)
-        print(re.search(r"Tests +(\d+) passed \(\1\)", vitest.log())[1], "of its tests pass", flush=True)
-
-    def assert_suite_passes_around_a_kill(self):
+    def assert_suite_outlives_its_node(self, kill_at_set):
         self.start_behind_proxy()
-        self.assert_suite_passes()
-        self.nodes[0].kill()
-        port = self.environment["REDIS_URL"].rpartition(":")[2]
-        wait_until(lambda: redis_cli(port, "PING") == "PONG", TIMEOUT_S, "another node answers")
-        self.assert_suite_passes()
+        shutil.copy(APPS / "kill_midway.mjs", self.suite)
+        (self.suite / "vitest.config.mjs").write_text(
+            'export default {test: {setupFiles: ["./kill_midway.mjs"], retry: 1}};')
+        vitest = self.start("node", MODULES / "vitest" / "vitest.mjs", "run", "--root", self.suite,
+                            "--testTimeout", TIMEOUT_S * 1000,
+                            KILL_PID=self.nodes[0].pid, KILL_AT_SET=kill_at_set)
+        self.assert_ends_well(vitest)
+        self.assertEqual(vitest.told("killed"), [kill_at_set], vitest.log())
+        self.assertFalse(self.nodes[0].alive())
+        self.assertEqual(vitest.told("unexcused"), [], vitest.log())
+        print(re.search(r"Tests +(\d+) passed \(\1\)", vitest.log())[1], "of its tests pass,",
+              len(vitest.told("repeated")), "at the second try", flush=True)
 
     def test_connect_redis(self):
         package = MODULES / "connect-redis"
@@ -55,11 +55,13 @@ class OwnSuitesTest(ProgramCase):
         # all. A busy machine is too slow for that, so they live longer here; their end is not tested.
         text, second = (package / "index_test.ts").read_text(), "Date.now() + 1000)"
         self.assertEqual(text.count(second), 1)
+        # node-redis connects again only where somebody listens to its errors.
+        text = text.replace("client.connect()", 'client.on("error", () => {}).connect()')
         (self.suite / "index.test.ts").write_text(text.replace(second, "Date.now() + 120000)"))
         (self.suite / "testdata").mkdir()
         shutil.copy(APPS / "connect_redis_server.mjs", self.suite / "testdata" / "server.mjs")
-        self.assert_suite_passes_around_a_kill()
+        self.assert_suite_outlives_its_node(kill_at_set=500)
 
     def test_keyv(self):
         shutil.copy(APPS / "keyv_suite.mjs", self.suite / "keyv.test.mjs")
-        self.assert_suite_passes_around_a_kill()
+        self.assert_suite_outlives_its_node(kill_at_set=25)
