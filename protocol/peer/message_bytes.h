@@ -61,7 +61,7 @@ namespace fetch_flag {
 inline constexpr uint8_t kFullState = 1;
 inline constexpr uint8_t kFromHints = 2;
 inline constexpr uint8_t kTellsEnd = 4;
-inline constexpr uint8_t kUnlessLarge = 16;
+inline constexpr uint8_t kUnlessLarge = 8;
 inline constexpr uint8_t kAll = kFullState | kFromHints | kTellsEnd | kUnlessLarge;
 }  // namespace fetch_flag
 

@@ -3,187 +3,197 @@
 /// Deliberate bugs, compiled in on demand (KINDRED_BUG_BANK) and switched on one at a time by the
 /// simulator, which must catch each. In a normal build KINDRED_BUG(name) is the constant false.
 /// The list is data: name, what it breaks.
-#define KINDRED_BUGS(X)                                                                           \
-  X(merge_without_floor, "merge keeps registers under the floor")                                 \
-  X(vector_only_put_context, "DPUT returns its own dot as a vector entry")                        \
-  X(put_context_not_stored, "a write does not add its context's dots to the state")               \
-  X(actor_reused_after_restart, "a copy keeps its actor over an unclean stop")                    \
-  X(bare_write_shipped, "replicas get the new version under the vector, without its siblings")    \
-  X(ack_before_store, "a replica acknowledges before its write is durable")                       \
-  X(filling_copy_reads, "a filling copy answers reads")                                           \
-  X(filling_copy_acks, "a filling copy counts for W")                                             \
-  X(filling_copy_coordinates, "a filling copy coordinates")                                       \
-  X(fill_from_one, "a filling copy is whole after merging from one other primary")                \
-  X(fill_trusts_unstored, "a fill takes what a write is still to store for stored")               \
-  X(filling_source_vouches, "a copy is whole by sources that are filling themselves")             \
-  X(coordinated_twice, "a passed-on write is coordinated at both nodes")                          \
-  X(reads_show_later_writes, "a read shows what its client wrote behind it")                      \
-  X(restamp_passes_followers, "a write that is stamped again passes later ones of its node")      \
-  X(kinds_overlap, "a pipeline's reads and writes of one key are under way at once")              \
-  X(follower_goes_its_own_way,                                                                    \
-    "a pipeline's next write of a key leaves later, or for another node")                         \
-  X(overtaken_write_runs, "a refused write runs though the next of its pipeline has")             \
-  X(restamp_passes_answered, "a write is stamped again above a later one that has succeeded")     \
-  X(no_restamp, "an acknowledgement with a higher dot is ignored")                                \
-  X(restamp_counts_old_acks, "acks of the first round count for the re-stamped write")            \
-  X(modify_without_quorum_read, "read-modify-write reads only the local copy")                    \
-  X(modify_read_by_own_write, "a read-modify-write with a larger W reads fewer copies")           \
-  X(look_tells_nothing, "the read of a read-modify-write does not tell its dot")                  \
-  X(told_dot_kept_secret, "a SET is not told of a read-modify-write that is about to write")      \
-  X(outrun_write_stored, "a copy stores what was computed before it was told of a higher dot")    \
-  X(stamped_out_of_turn, "a write of a look is stamped below one that its node made meanwhile")   \
-  X(higher_dot_not_said, "a copy answers a look below what it holds or was told")                 \
-  X(own_copy_never_outrun, "a coordinator writes though its copy was told of a higher dot")       \
-  X(unknown_computed_again, "a write that too many copies refused is computed again")             \
-  X(one_write_two_fates, "of requests that share a failed write, all but one are refused")        \
-  X(next_batch_before_acks, "a key's next batch builds on a write that is not acknowledged")      \
-  X(look_does_not_wait, "a look does not wait for the write that a copy was told of")             \
-  X(look_waits_for_ever, "a look waits for a write that never comes")                             \
-  X(counted_in_a_cut, "fallbacks stand in for the owners of a counter")                           \
-  X(locked_in_a_cut, "fallbacks stand in for the owners of a lock")                               \
-  X(dropped_dot_forgotten, "a told dot that is dropped to make room counts no more")              \
-  X(told_without_ceiling, "a dot far ahead of the clock is told, and a start would forget it")    \
-  X(ceilings_not_taken_over, "a new copy knows nothing of dots far ahead that its sources heard") \
-  X(start_trusts_its_clock, "a start reckons with told dots by a clock that was set back")        \
-  X(busy_key_lent, "the first owner lends a key that it serves itself")                           \
-  X(key_lent_twice, "the first owner lends a key to two nodes at once")                           \
-  X(borrower_told_early, "a borrower's copy is told its dot before the key is lent")              \
-  X(borrower_never_told, "a borrower's copy counts for the look, and is told nothing")            \
-  X(late_borrower_passed_over, "a first owner that waits no longer asks the third copy")          \
-  X(loan_never_ended, "a borrower does not say that its batch is over")                           \
-  X(loan_refused_to_some, "what waits behind a refused loan stays, and overtakes it")             \
-  X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")   \
-  X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")     \
-  X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")        \
-  X(step_computes_again, "a write under way is computed again under a move's next step")          \
-  X(write_outlives_its_actor, "a look's write goes on though its copy may have lost it")          \
-  X(counter_ends_by_own_clock, "INCR goes on with a key though its dot is past the end")          \
-  X(new_owner_seen_as_old, "while the old owners are read, a new one counts among those seen")    \
-  X(modify_outlives_quorum, "a read-modify-write goes on where its W has become too large")       \
-  X(read_sure_by_old_owners, "what a transaction read counts as on a quorum by the old owners")   \
-  X(silent_new_owner_awaited, "a look waits for a new owner that is silent, and tells no other")  \
-  X(new_owners_not_told, "while the old owners are read, the new are not told")                   \
-  X(new_copy_told_nothing, "a copy serves without reckoning with what its sources were told")     \
-  X(lock_free_by_own_clock, "SET NX takes a key for gone as soon as its own clock says so")       \
-  X(collection_deleted_by_stamp, "DEL of a hash takes elements that it did not see")              \
-  X(ended_elements_return, "elements of a hash that has expired show once it is written again")   \
-  X(elements_without_gap, "a hash is written between dots that others were told of")              \
-  X(end_outlives_elements, "a hash that was emptied keeps its expiry")                            \
-  X(list_popped_in_a_cut, "both sides of a cut take elements off a list")                         \
-  X(list_ordered_by_node, "elements of a list stand by the nodes that took them, not by time")    \
-  X(newest_hyperloglog_counts, "of what two sides added to a HyperLogLog the newest counts")      \
-  X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                         \
-  X(old_place_lives_on, "what a key left at its old place is not dead")                           \
-  X(deleted_key_expires_too, "a key that was deleted at its end is told as expired too")          \
-  X(one_copy_tells_an_expiry, "a copy that missed a PERSIST has the key told as expired")         \
-  X(closing_not_awaited, "keys are carried while requests are under way at their old places")     \
-  X(key_not_carried_first, "a request goes to a new place that its key has not reached")          \
-  X(carried_from_one_copy, "a key is carried as one of its copies has it")                        \
-  X(actor_kept_for_carried_keys, "a write covers a carried version that it has not seen")         \
-  X(walk_forgets_the_old_quorum, "a key that was written with a smaller W is not carried")        \
-  X(slow_expiry_search_untold, "caches keep keys that died before the search found them")         \
-  X(change_without_its_basis, "a copy takes a change for all that its writer did before")         \
-  X(end_moved_too_late, "an EXPIRE is acknowledged whose W came after the old end")               \
-  X(write_quorum_one_short, "a write answers one acknowledgement early")                          \
-  X(read_quorum_one_short, "a read answers one reply early")                                      \
-  X(digest_ignores_siblings, "a digest mismatch is taken for a match")                            \
-  X(set_covers_nothing, "SET leaves the siblings of its coordinator's copy")                      \
-  X(duplicate_ack_counts, "two acknowledgements of one replica count twice")                      \
-  X(stamp_not_above_state, "a stamp follows the wall clock even below what the state holds")      \
-  X(actor_survives_late_failure, "a local store that fails after its request ended is ignored")   \
-  X(step_not_checked, "a replica takes requests made under other owners than it goes by")         \
-  X(arriving_copy_serves, "a copy that arrives is taken for whole before it merged anything")     \
-  X(write_quorum_of_old_only, "while a partition moves, W of the old owners are enough")          \
-  X(old_owners_read_on, "a move ends while R of the old owners may not know of it yet")           \
-  X(old_copy_erased_early, "a copy that departs is erased before its owners hold what it held")   \
-  X(actor_kept_on_regain, "a copy that comes back to a node keeps the actor that it had")         \
-  X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")               \
-  X(hint_in_the_partition, "a hint is stored as if it were the fallback's own copy")              \
-  X(hint_dropped_unstored, "a hint goes when it was sent, not when its target stored it")         \
-  X(fallback_actor_kept, "a fallback's actor outlives its hint")                                  \
-  X(own_hint_counts, "the coordinator's own hint counts for W")                                   \
-  X(late_own_hint_counts, "a fallback's own hint counts beside its target that acked first")      \
-  X(late_load_answers, "a load that fails after its request was answered answers it again")       \
-  X(late_reads_dropped, "a read that moved on ignores what the node before it answers")           \
-  X(hints_left_behind, "a member goes while it still holds hints")                                \
-  X(leaver_takes_hints, "a member that leaves takes hints in, after it said that it holds none")  \
-  X(empty_fallback_counts, "a fallback without a hint counts for R without a primary")            \
-  X(tree_not_folded, "a node of a tree is one leaf under it, not all")                            \
-  X(tree_not_updated_by_exchange, "what an exchange stores does not show in the tree")            \
-  X(wrong_tree_is_kept, "a tree that differs where no key does is not looked into")               \
-  X(exchange_sends_nothing, "an exchange only takes what the peer has, and sends nothing")        \
-  X(resolver_ignored, "siblings are told as the newest of them, whatever the keyspace says")      \
-  X(covering_set_without_read, "a SET that is no register write reads nothing first")             \
-  X(keyspace_write_quorum_forgotten, "a fill reckons with the configured W alone")                \
-  X(full_disk_acks, "a node whose engine refuses writes acknowledges them all the same")          \
-  X(quarantine_keeps_the_copy, "a copy of which a record was damaged stays whole")                \
-  X(lost_record_keeps_the_actor, "a copy that lost a record stamps on under its actor")           \
-  X(silent_peer_loses_writes, "a write that a silent peer has goes to the next one too")          \
-  X(minority_decides, "half of the voters are taken for a majority")                              \
-  X(accepted_left_open, "what was accepted waits for the next change if its proposer is gone")    \
-  X(accepted_document_ignored, "a proposer ignores what voters have accepted before")             \
-  X(promise_not_synced, "a voter answers before its vote is stored")                              \
-  X(accusation_not_refuted, "a member that hears that it is suspected says nothing")              \
-  X(incarnation_unbounded, "any jump of an incarnation is believed")                              \
-  X(gossip_not_exchanged, "members never compare what they know of each other")                   \
-  X(own_pause_blamed, "a node that stood still blames others for the silence")                    \
-  X(old_round_merges, "a state from before a reap round is merged after it")                      \
-  X(write_after_the_save, "a node that has saved its trees stores writes")                        \
-  X(save_mark_kept, "a start believes trees that were saved before an earlier one")               \
-  X(reap_without_hints_report, "a round is agreed while members have hints, and take more in")    \
-  X(reap_changed_copy, "a copy drops what was agreed on though it has changed since")             \
-  X(reap_without_one_owner, "a round is agreed without the vote of the last owner")               \
-  X(reap_ignores_digests, "an owner votes for a tombstone that its copy does not hold")           \
-  X(stamped_below_a_round, "a write after a round is stamped below what it reaped")               \
-  X(hints_begin_below_a_vote, "a fallback labels hints by agreed rounds, not by votes")           \
-  X(newer_hint_dropped, "a hint is void though all of it is newer than the round")                \
-  X(quarantine_not_stored, "a crash behind a quarantine leaves the copy whole")                   \
-  X(emptying_not_stored, "a crash while a copy is emptied leaves it whole")                       \
-  X(quarantine_keeps_its_vote, "a copy that lost a tombstone vouches for its vote")               \
-  X(page_read_behind_a_commit, "a page is labelled by when it was asked for")                     \
-  X(behind_copy_loses_new_writes, "a copy behind is emptied of newer writes too")                 \
-  X(any_round_believed, "a round far ahead of the cluster clock is gone by")                      \
-  X(newcomer_is_down, "a node that was just taken in counts as down until it has answered")       \
-  X(arriving_copy_falls_behind, "a round that a copy hears of as it arrives makes it filling")    \
-  X(unsynced_mark_believed, "a mark that was stored unsynced is believed after a crash")          \
-  X(n_falls_at_once, "an n that falls is reckoned with before all owners have caught up")         \
-  X(layer_split_without_a_step, "keys get partitions of their own, and requests go on as before") \
-  X(split_copy_is_whole, "a copy split off a filling one is taken for whole")                     \
-  X(layer_counted_with_the_first, "a layer's key shows in the tree of the keys around it")        \
-  X(transaction_without_vote, "a write of several keys is stored before the owners agree")        \
-  X(guard_answers_looks, "a copy answers looks at keys whose write it has voted for")             \
-  X(outrun_copy_guards, "a copy guards a proposal though it was told a higher dot")               \
-  X(voter_changes_its_mind, "who voted against a proposal votes for it later")                    \
-  X(voter_forgets_its_vote, "a node votes on what was proposed before its start")                 \
-  X(guard_gives_up_alone, "a copy that hears of nobody drops a proposal")                         \
-  X(guard_not_stored, "a guard counts before its disk holds the proposal")                        \
-  X(guard_not_restored, "a start forgets the proposals that the node guarded")                    \
-  X(no_not_stored, "a guard's no counts before its disk holds it")                                \
-  X(restored_guard_votes_no, "a guard that may have said aye before its start says no")           \
-  X(guard_gives_up_early, "a proposal is dropped while an owner that may hold it is away")        \
-  X(stored_proposal_denied, "a copy that holds a write and forgot the vote does not say so")      \
-  X(queue_looks_like_silence, "an owner does not say that a request waits for its keys")          \
-  X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")             \
-  X(unsure_read_not_written, "a transaction acts on a value that too few copies hold")            \
-  X(filled_before_the_decision, "a new copy is filled from one that awaits a decision")           \
-  X(write_covers_own_proposal, "a plain write covers the dot of its node's open proposal")        \
-  X(script_watches_writes_alone, "a key that a script only read may change before it writes")     \
-  X(script_steps_unchecked, "a script's writes are made where they come to something else")       \
-  X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")     \
-  X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")   \
-  X(large_replaced_unseen, "a DEL takes all of a large collection, also what it did not see")     \
-  X(difference_keeps_removed, "a catch-up keeps elements that the other copy has removed")        \
-  X(difference_drops_unseen, "a catch-up drops elements that the other copy has not met")         \
-  X(difference_of_two_moments, "the pages of a catch-up are of different snapshots")              \
-  X(catch_up_hides_writes, "a catch-up replaces what its copy took in meanwhile")                 \
-  X(catch_up_joined_late, "a request goes by a catch-up that began before it")                    \
-  X(catch_up_outlives_flush, "a catch-up brings back what was flushed meanwhile")                 \
-  X(large_look_not_caught_up, "a look counts a large copy that differs without taking it in")     \
-  X(large_key_not_watched, "a script writes though a large collection that it read has changed")  \
-  X(woken_clients_race, "of clients that are woken at once the quickest is served first")         \
-  X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")        \
-  X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                    \
-  X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")           \
+#define KINDRED_BUGS(X)                                                                            \
+  X(merge_without_floor, "merge keeps registers under the floor")                                  \
+  X(vector_only_put_context, "DPUT returns its own dot as a vector entry")                         \
+  X(put_context_not_stored, "a write does not add its context's dots to the state")                \
+  X(actor_reused_after_restart, "a copy keeps its actor over an unclean stop")                     \
+  X(bare_write_shipped, "replicas get the new version under the vector, without its siblings")     \
+  X(ack_before_store, "a replica acknowledges before its write is durable")                        \
+  X(filling_copy_reads, "a filling copy answers reads")                                            \
+  X(filling_copy_acks, "a filling copy counts for W")                                              \
+  X(filling_copy_coordinates, "a filling copy coordinates")                                        \
+  X(fill_from_one, "a filling copy is whole after merging from one other primary")                 \
+  X(fill_trusts_unstored, "a fill takes what a write is still to store for stored")                \
+  X(filling_source_vouches, "a copy is whole by sources that are filling themselves")              \
+  X(coordinated_twice, "a passed-on write is coordinated at both nodes")                           \
+  X(reads_show_later_writes, "a read shows what its client wrote behind it")                       \
+  X(restamp_passes_followers, "a write that is stamped again passes later ones of its node")       \
+  X(kinds_overlap, "a pipeline's reads and writes of one key are under way at once")               \
+  X(follower_goes_its_own_way,                                                                     \
+    "a pipeline's next write of a key leaves later, or for another node")                          \
+  X(overtaken_write_runs, "a refused write runs though the next of its pipeline has")              \
+  X(restamp_passes_answered, "a write is stamped again above a later one that has succeeded")      \
+  X(no_restamp, "an acknowledgement with a higher dot is ignored")                                 \
+  X(restamp_counts_old_acks, "acks of the first round count for the re-stamped write")             \
+  X(modify_without_quorum_read, "read-modify-write reads only the local copy")                     \
+  X(modify_read_by_own_write, "a read-modify-write with a larger W reads fewer copies")            \
+  X(look_tells_nothing, "the read of a read-modify-write does not tell its dot")                   \
+  X(told_dot_kept_secret, "a SET is not told of a read-modify-write that is about to write")       \
+  X(outrun_write_stored, "a copy stores what was computed before it was told of a higher dot")     \
+  X(stamped_out_of_turn, "a write of a look is stamped below one that its node made meanwhile")    \
+  X(higher_dot_not_said, "a copy answers a look below what it holds or was told")                  \
+  X(own_copy_never_outrun, "a coordinator writes though its copy was told of a higher dot")        \
+  X(unknown_computed_again, "a write that too many copies refused is computed again")              \
+  X(one_write_two_fates, "of requests that share a failed write, all but one are refused")         \
+  X(next_batch_before_acks, "a key's next batch builds on a write that is not acknowledged")       \
+  X(look_does_not_wait, "a look does not wait for the write that a copy was told of")              \
+  X(look_waits_for_ever, "a look waits for a write that never comes")                              \
+  X(counted_in_a_cut, "fallbacks stand in for the owners of a counter")                            \
+  X(locked_in_a_cut, "fallbacks stand in for the owners of a lock")                                \
+  X(dropped_dot_forgotten, "a told dot that is dropped to make room counts no more")               \
+  X(told_without_ceiling, "a dot far ahead of the clock is told, and a start would forget it")     \
+  X(ceilings_not_taken_over, "a new copy knows nothing of dots far ahead that its sources heard")  \
+  X(start_trusts_its_clock, "a start reckons with told dots by a clock that was set back")         \
+  X(busy_key_lent, "the first owner lends a key that it serves itself")                            \
+  X(key_lent_twice, "the first owner lends a key to two nodes at once")                            \
+  X(borrower_told_early, "a borrower's copy is told its dot before the key is lent")               \
+  X(borrower_never_told, "a borrower's copy counts for the look, and is told nothing")             \
+  X(late_borrower_passed_over, "a first owner that waits no longer asks the third copy")           \
+  X(loan_never_ended, "a borrower does not say that its batch is over")                            \
+  X(loan_refused_to_some, "what waits behind a refused loan stays, and overtakes it")              \
+  X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")    \
+  X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")      \
+  X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")         \
+  X(step_computes_again, "a write under way is computed again under a move's next step")           \
+  X(write_outlives_its_actor, "a look's write goes on though its copy may have lost it")           \
+  X(counter_ends_by_own_clock, "INCR goes on with a key though its dot is past the end")           \
+  X(new_owner_seen_as_old, "while the old owners are read, a new one counts among those seen")     \
+  X(modify_outlives_quorum, "a read-modify-write goes on where its W has become too large")        \
+  X(read_sure_by_old_owners, "what a transaction read counts as on a quorum by the old owners")    \
+  X(silent_new_owner_awaited, "a look waits for a new owner that is silent, and tells no other")   \
+  X(new_owners_not_told, "while the old owners are read, the new are not told")                    \
+  X(new_copy_told_nothing, "a copy serves without reckoning with what its sources were told")      \
+  X(lock_free_by_own_clock, "SET NX takes a key for gone as soon as its own clock says so")        \
+  X(collection_deleted_by_stamp, "DEL of a hash takes elements that it did not see")               \
+  X(ended_elements_return, "elements of a hash that has expired show once it is written again")    \
+  X(elements_without_gap, "a hash is written between dots that others were told of")               \
+  X(end_outlives_elements, "a hash that was emptied keeps its expiry")                             \
+  X(list_popped_in_a_cut, "both sides of a cut take elements off a list")                          \
+  X(list_ordered_by_node, "elements of a list stand by the nodes that took them, not by time")     \
+  X(newest_hyperloglog_counts, "of what two sides added to a HyperLogLog the newest counts")       \
+  X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                          \
+  X(old_place_lives_on, "what a key left at its old place is not dead")                            \
+  X(deleted_key_expires_too, "a key that was deleted at its end is told as expired too")           \
+  X(one_copy_tells_an_expiry, "a copy that missed a PERSIST has the key told as expired")          \
+  X(closing_not_awaited, "keys are carried while requests are under way at their old places")      \
+  X(key_not_carried_first, "a request goes to a new place that its key has not reached")           \
+  X(carried_from_one_copy, "a key is carried as one of its copies has it")                         \
+  X(actor_kept_for_carried_keys, "a write covers a carried version that it has not seen")          \
+  X(walk_forgets_the_old_quorum, "a key that was written with a smaller W is not carried")         \
+  X(slow_expiry_search_untold, "caches keep keys that died before the search found them")          \
+  X(change_without_its_basis, "a copy takes a change for all that its writer did before")          \
+  X(end_moved_too_late, "an EXPIRE is acknowledged whose W came after the old end")                \
+  X(write_quorum_one_short, "a write answers one acknowledgement early")                           \
+  X(read_quorum_one_short, "a read answers one reply early")                                       \
+  X(digest_ignores_siblings, "a digest mismatch is taken for a match")                             \
+  X(set_covers_nothing, "SET leaves the siblings of its coordinator's copy")                       \
+  X(duplicate_ack_counts, "two acknowledgements of one replica count twice")                       \
+  X(stamp_not_above_state, "a stamp follows the wall clock even below what the state holds")       \
+  X(actor_survives_late_failure, "a local store that fails after its request ended is ignored")    \
+  X(step_not_checked, "a replica takes requests made under other owners than it goes by")          \
+  X(arriving_copy_serves, "a copy that arrives is taken for whole before it merged anything")      \
+  X(write_quorum_of_old_only, "while a partition moves, W of the old owners are enough")           \
+  X(old_owners_read_on, "a move ends while R of the old owners may not know of it yet")            \
+  X(old_copy_erased_early, "a copy that departs is erased before its owners hold what it held")    \
+  X(actor_kept_on_regain, "a copy that comes back to a node keeps the actor that it had")          \
+  X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")                \
+  X(hint_in_the_partition, "a hint is stored as if it were the fallback's own copy")               \
+  X(hint_dropped_unstored, "a hint goes when it was sent, not when its target stored it")          \
+  X(fallback_actor_kept, "a fallback's actor outlives its hint")                                   \
+  X(own_hint_counts, "the coordinator's own hint counts for W")                                    \
+  X(late_own_hint_counts, "a fallback's own hint counts beside its target that acked first")       \
+  X(late_load_answers, "a load that fails after its request was answered answers it again")        \
+  X(late_reads_dropped, "a read that moved on ignores what the node before it answers")            \
+  X(hints_left_behind, "a member goes while it still holds hints")                                 \
+  X(leaver_takes_hints, "a member that leaves takes hints in, after it said that it holds none")   \
+  X(empty_fallback_counts, "a fallback without a hint counts for R without a primary")             \
+  X(tree_not_folded, "a node of a tree is one leaf under it, not all")                             \
+  X(tree_not_updated_by_exchange, "what an exchange stores does not show in the tree")             \
+  X(wrong_tree_is_kept, "a tree that differs where no key does is not looked into")                \
+  X(exchange_sends_nothing, "an exchange only takes what the peer has, and sends nothing")         \
+  X(resolver_ignored, "siblings are told as the newest of them, whatever the keyspace says")       \
+  X(covering_set_without_read, "a SET that is no register write reads nothing first")              \
+  X(keyspace_write_quorum_forgotten, "a fill reckons with the configured W alone")                 \
+  X(full_disk_acks, "a node whose engine refuses writes acknowledges them all the same")           \
+  X(quarantine_keeps_the_copy, "a copy of which a record was damaged stays whole")                 \
+  X(lost_record_keeps_the_actor, "a copy that lost a record stamps on under its actor")            \
+  X(silent_peer_loses_writes, "a write that a silent peer has goes to the next one too")           \
+  X(minority_decides, "half of the voters are taken for a majority")                               \
+  X(accepted_left_open, "what was accepted waits for the next change if its proposer is gone")     \
+  X(accepted_document_ignored, "a proposer ignores what voters have accepted before")              \
+  X(promise_not_synced, "a voter answers before its vote is stored")                               \
+  X(accusation_not_refuted, "a member that hears that it is suspected says nothing")               \
+  X(incarnation_unbounded, "any jump of an incarnation is believed")                               \
+  X(gossip_not_exchanged, "members never compare what they know of each other")                    \
+  X(own_pause_blamed, "a node that stood still blames others for the silence")                     \
+  X(old_round_merges, "a state from before a reap round is merged after it")                       \
+  X(write_after_the_save, "a node that has saved its trees stores writes")                         \
+  X(save_mark_kept, "a start believes trees that were saved before an earlier one")                \
+  X(reap_without_hints_report, "a round is agreed while members have hints, and take more in")     \
+  X(reap_changed_copy, "a copy drops what was agreed on though it has changed since")              \
+  X(reap_without_one_owner, "a round is agreed without the vote of the last owner")                \
+  X(reap_ignores_digests, "an owner votes for a tombstone that its copy does not hold")            \
+  X(stamped_below_a_round, "a write after a round is stamped below what it reaped")                \
+  X(hints_begin_below_a_vote, "a fallback labels hints by agreed rounds, not by votes")            \
+  X(newer_hint_dropped, "a hint is void though all of it is newer than the round")                 \
+  X(quarantine_not_stored, "a crash behind a quarantine leaves the copy whole")                    \
+  X(emptying_not_stored, "a crash while a copy is emptied leaves it whole")                        \
+  X(quarantine_keeps_its_vote, "a copy that lost a tombstone vouches for its vote")                \
+  X(page_read_behind_a_commit, "a page is labelled by when it was asked for")                      \
+  X(behind_copy_loses_new_writes, "a copy behind is emptied of newer writes too")                  \
+  X(any_round_believed, "a round far ahead of the cluster clock is gone by")                       \
+  X(newcomer_is_down, "a node that was just taken in counts as down until it has answered")        \
+  X(arriving_copy_falls_behind, "a round that a copy hears of as it arrives makes it filling")     \
+  X(unsynced_mark_believed, "a mark that was stored unsynced is believed after a crash")           \
+  X(n_falls_at_once, "an n that falls is reckoned with before all owners have caught up")          \
+  X(layer_split_without_a_step, "keys get partitions of their own, and requests go on as before")  \
+  X(split_copy_is_whole, "a copy split off a filling one is taken for whole")                      \
+  X(layer_counted_with_the_first, "a layer's key shows in the tree of the keys around it")         \
+  X(transaction_without_vote, "a write of several keys is stored before the owners agree")         \
+  X(guard_answers_looks, "a copy answers looks at keys whose write it has voted for")              \
+  X(outrun_copy_guards, "a copy guards a proposal though it was told a higher dot")                \
+  X(voter_changes_its_mind, "who voted against a proposal votes for it later")                     \
+  X(voter_forgets_its_vote, "a node votes on what was proposed before its start")                  \
+  X(guard_gives_up_alone, "a copy that hears of nobody drops a proposal")                          \
+  X(guard_not_stored, "a guard counts before its disk holds the proposal")                         \
+  X(guard_not_restored, "a start forgets the proposals that the node guarded")                     \
+  X(no_not_stored, "a guard's no counts before its disk holds it")                                 \
+  X(restored_guard_votes_no, "a guard that may have said aye before its start says no")            \
+  X(guard_gives_up_early, "a proposal is dropped while an owner that may hold it is away")         \
+  X(stored_proposal_denied, "a copy that holds a write and forgot the vote does not say so")       \
+  X(queue_looks_like_silence, "an owner does not say that a request waits for its keys")           \
+  X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")              \
+  X(unsure_read_not_written, "a transaction acts on a value that too few copies hold")             \
+  X(filled_before_the_decision, "a new copy is filled from one that awaits a decision")            \
+  X(write_covers_own_proposal, "a plain write covers the dot of its node's open proposal")         \
+  X(script_watches_writes_alone, "a key that a script only read may change before it writes")      \
+  X(script_steps_unchecked, "a script's writes are made where they come to something else")        \
+  X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")      \
+  X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")    \
+  X(large_replaced_unseen, "a DEL takes all of a large collection, also what it did not see")      \
+  X(difference_keeps_removed, "a catch-up keeps elements that the other copy has removed")         \
+  X(difference_drops_unseen, "a catch-up drops elements that the other copy has not met")          \
+  X(difference_of_two_moments, "the pages of a catch-up are of different snapshots")               \
+  X(catch_up_hides_writes, "a catch-up replaces what its copy took in meanwhile")                  \
+  X(catch_up_joined_late, "a request goes by a catch-up that began before it")                     \
+  X(catch_up_outlives_flush, "a catch-up brings back what was flushed meanwhile")                  \
+  X(large_look_not_caught_up, "a look counts a large copy that differs without taking it in")      \
+  X(large_key_not_watched, "a script writes though a large collection that it read has changed")   \
+  X(stale_mirror_read, "a script reads a mirror that is behind its owner")                         \
+  X(outline_hides_elements, "a scan takes elements that an outline lacks for removed")             \
+  X(removal_by_stamp, "HDEL and SREM take versions that they did not see")                         \
+  X(set_spares_elements, "a SET leaves older elements that it did not see")                        \
+  X(one_copy_ends_elements, "one copy's end becomes a floor, though it may have missed a PERSIST") \
+  X(end_takes_later_elements, "elements that are written after an end die of it")                  \
+  X(end_below_its_stamp, "elements of a fast clock outlive the end of their key")                  \
+  X(higher_type_shows, "of two types in one key the wrong one shows")                              \
+  X(elements_refused_in_a_cut, "HSET, SADD, HDEL and SREM need W owners")                          \
+  X(voter_answers_unstored, "a voter answers before its word is stored")                           \
+  X(woken_clients_race, "of clients that are woken at once the quickest is served first")          \
+  X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")         \
+  X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                     \
+  X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")            \
   X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")
 
 #ifdef KINDRED_BUG_BANK

@@ -24,7 +24,8 @@ uint64_t absorb(uint64_t sum, uint64_t first, uint64_t second) {
 }
 
 bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
-  if (KINDRED_BUG(merge_without_floor)) {
+  if (KINDRED_BUG(merge_without_floor) ||
+      (KINDRED_BUG(set_spares_elements) && sibling.type != kTypeString)) {
     return false;
   }
   return sibling.is_register && sibling.dot < floor;
@@ -79,7 +80,7 @@ uint64_t Lifetimes::element_dies_at_ms(const Sibling& sibling) const {
     return 0;  // it is being written
   }
   for (const End& end : ends_) {
-    if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms) {
+    if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms || KINDRED_BUG(end_takes_later_elements)) {
       return end.at_ms;
     }
   }

@@ -155,7 +155,8 @@ void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
   const uint64_t at_ms = stamp_unix_ms(stamp);
   for (Sibling& sibling : write.left) {
     if (sibling.type == kTypeEnd && sibling.expire_at_ms > now_ms &&
-        sibling.expire_at_ms <= at_ms && stamps_of(write) > 0) {
+        sibling.expire_at_ms <= at_ms && stamps_of(write) > 0 &&
+        !KINDRED_BUG(end_below_its_stamp)) {
       sibling.dot = Dot{};
       sibling.expire_at_ms = at_ms + 1;
     }
@@ -187,7 +188,7 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;
     fresh->dot = next;
-    if (fresh->type == kTypeEnd) {
+    if (fresh->type == kTypeEnd && !KINDRED_BUG(end_below_its_stamp)) {
       // A fast clock must not let elements outlive it.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);
     }

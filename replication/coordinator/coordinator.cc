@@ -60,7 +60,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
-      placing_(core, requests_, *this),
+      placing_(core, requests_, catch_ups, *this),
       own_(core, requests_, loads),
       repairs_(core, replica),
       reads_(core, {requests_, placing_, quorums_, own_, repairs_, catch_ups, *this}),

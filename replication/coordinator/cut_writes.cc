@@ -69,7 +69,8 @@ bool CutWrites::goes_on_in_cuts(const Operation& operation) {
     case Modification::kPersist:
       return true;
     case Modification::kElements:
-      return adds(operation) || only_removes(operation);
+      return (adds(operation) || only_removes(operation)) &&
+             !KINDRED_BUG(elements_refused_in_a_cut);
     default:
       return computes_in_cuts(operation);
   }

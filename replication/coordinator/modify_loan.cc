@@ -43,7 +43,8 @@ void ModifyBatches::on_lender_reply(Batch& batch, const LookReply& reply, Now no
     return give_up_loan(batch, now);
   }
   core_.see_round(partition, reply.rounds.committed);
-  if (!core_.serves(partition) || !take_in(batch, batch.asked.front(), reply, now)) {
+  if (!core_.serves(partition) || !take_in(batch, batch.asked.front(), reply, now) ||
+      batch.asked.front().catch_ups > 0) {
     return give_up_loan(batch, now);
   }
   const KeyRefs keys = keys_of(batch);

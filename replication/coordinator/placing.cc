@@ -45,7 +45,7 @@ bool Placing::cannot_keep(const CoordinatedOp& op) const {
   return writes && !core_.takes_writes();
 }
 
-bool Placing::runs_here(const CoordinatedOp& op) const {
+bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
   if (cannot_keep(op) || has_tried(op, core_.self)) {
     return false;
   }
@@ -61,7 +61,7 @@ bool Placing::runs_here(const CoordinatedOp& op) const {
     return false;
   }
   if (op.kind != OpKind::kModify) {
-    return !is_of_large(op) || op.origin.passed_on() || is_first_choice(op);
+    return !is_of_large(op, now) || op.origin.passed_on() || is_first_choice(op);
   }
   return core_.shared_skills(partition).looks && (op.origin.passed_on() || is_first_choice(op));
 }
@@ -91,15 +91,22 @@ void Placing::place_without_loan(CoordinatedOp& op, Now now) {
   place_again(op, now);
 }
 
-/// Requests on a large collection all go where its changes are made. Only there copies agree as
-/// long as it is written: states that differ are merged, which takes long. And what a client sends
-/// behind a read must not overtake it. A snapshot is taken here, as it can't be sent.
-bool Placing::is_of_large(const CoordinatedOp& op) const {
-  const bool asks_others = op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
-                           (op.flags & op_flag::kTakesSnapshot) == 0;
-  const bool writes =
-      op.kind == OpKind::kSet || op.kind == OpKind::kPut || op.kind == OpKind::kRemove;
-  return (asks_others || writes) && core_.large_keys.find(op.key.ref()) != nullptr;
+/// Requests on a large collection go where its changes are made. Only there copies agree as long as
+/// it is written: elsewhere reads would have to catch up all the time. A snapshot is taken here, as
+/// it can't be sent.
+bool Placing::is_of_large(const CoordinatedOp& op, Now now) const {
+  constexpr uint64_t kWrittenLatelyMs = 100;
+  const Collection* large = core_.large_keys.find(op.key.ref());
+  if (large == nullptr) [[likely]] {
+    return false;
+  }
+  if (op.kind != OpKind::kRead) {
+    return op.kind == OpKind::kSet || op.kind == OpKind::kPut || op.kind == OpKind::kRemove;
+  }
+  const bool is_at_rest =
+      stamp_unix_ms(large->head().highest_stamp()) + kWrittenLatelyMs < now.cluster_ms &&
+      core_.sends_differences(core_.owners(op.key.partition()).front());
+  return op.quorum.read.needed > 1 && (op.flags & op_flag::kTakesSnapshot) == 0 && !is_at_rest;
 }
 
 /// A long batch of one key looks like silence. Writes that went elsewhere then would overtake it,
@@ -191,7 +198,7 @@ void Placing::stand_in(CoordinatedOp& op, const Operation& operation, Now now) {
 }
 
 void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (!runs_here(op)) [[unlikely]] {
+  if (!runs_here(op, now)) [[unlikely]] {
     place_elsewhere(op, operation, now);
   } else if (take_turn(op, operation, core_.self, now)) [[likely]] {
     runner_.run(op, operation, now);
@@ -441,7 +448,33 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       busy->second.since_us = now.mono_us;
     }
   }
+  if (outcome.is_answered && op->kind == OpKind::kRead &&
+      (op->flags & (op_flag::kTakesSnapshot | op_flag::kWithoutValues)) ==
+          op_flag::kTakesSnapshot) {
+    return end_with_mirror(*op, from, std::move(outcome), now);
+  }
   requests_.end(*op, std::move(outcome), now);
+}
+
+/// The owner's copy has what a quorum showed, now and later.
+void Placing::end_with_mirror(CoordinatedOp& op, NodeId owner, Outcome&& outcome, Now now) {
+  if (const Collection* mirror = core_.mirrors.find(op.key.ref());
+      mirror != nullptr && (mirror->digest() == static_cast<Digest>(outcome.integer) ||
+                            KINDRED_BUG(stale_mirror_read))) {
+    outcome.snapshot = std::make_shared<const Collection>(*mirror);
+    return requests_.end(op, std::move(outcome), now);
+  }
+  catch_ups_.mirror(op.key.ref(), owner, now,
+                    [this, id = op.id, outcome](const CaughtUp& result, Now later) mutable {
+                      CoordinatedOp* waited = requests_.find(id);
+                      if (waited == nullptr || waited->stage != CoordinatedOp::Stage::kElsewhere) {
+                        return;
+                      }
+                      outcome.snapshot = result.mirror;
+                      result.ok&& result.is_whole
+                          ? requests_.end(*waited, std::move(outcome), later)
+                          : delay(*waited, later);
+                    });
 }
 
 }  // namespace kindred

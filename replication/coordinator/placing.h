@@ -7,6 +7,7 @@
 #include "replication/coordinator/loan_pauses.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
+#include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
@@ -24,8 +25,8 @@ class RequestRunner {
 /// none is in reach, at a fallback that stands in for one.
 class Placing {
  public:
-  Placing(ShardCore& core, Requests& requests, RequestRunner& runner)
-      : core_(core), requests_(requests), runner_(runner) {}
+  Placing(ShardCore& core, Requests& requests, CatchUps& catch_ups, RequestRunner& runner)
+      : core_(core), requests_(requests), catch_ups_(catch_ups), runner_(runner) {}
 
   void place(CoordinatedOp& op, const Operation& operation, Now now);
   /// Nothing has been written yet, and this copy may not run it any more: somebody else may.
@@ -57,13 +58,14 @@ class Placing {
   };
 
   [[nodiscard]] bool may_borrow(const CoordinatedOp& op, const Operation& operation, Now now) const;
-  [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
+  [[nodiscard]] bool runs_here(const CoordinatedOp& op, Now now) const;
   [[nodiscard]] bool take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void be_patient(CoordinatedOp& op, Now now);
   void place_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
+  void end_with_mirror(CoordinatedOp& op, NodeId owner, Outcome&& outcome, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
   bool is_avoided(const CoordinatedOp& op, NodeId node) const;
-  bool is_of_large(const CoordinatedOp& op) const;
+  bool is_of_large(const CoordinatedOp& op, Now now) const;
   NodeId next_candidate(const CoordinatedOp& op) const;
   bool may_be_disputed(const CoordinatedOp& op, Now now) const;
   bool may_stand_in(const CoordinatedOp& op) const;
@@ -74,6 +76,7 @@ class Placing {
 
   ShardCore& core_;
   Requests& requests_;
+  CatchUps& catch_ups_;
   RequestRunner& runner_;
   std::unordered_map<uint64_t, Busy> busy_;         // by key hash
   std::unordered_map<NodeId, uint64_t> queued_us_;  // when each last said PassOnStatus::kQueued

@@ -5,18 +5,33 @@
 
 #include "replication/coordinator/reads.h"
 #include "replication/types/excerpt.h"
+#include "replication/types/transaction.h"
 
 namespace kindred {
 
 namespace {
 
-std::optional<Outcome> answer_of(const CoordinatedOp& op, const Collection& large, Now now) {
+/// A collection of less than so many times ShardConfig::large_elements_min is sent in one trip.
+constexpr size_t kMirroredTimes = 4;
+
+std::optional<Outcome> answer_of(const ShardCore& core, const CoordinatedOp& op,
+                                 const Collection& large, Now now) {
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
-  if (wants_state && (op.flags & op_flag::kTakesSnapshot) != 0 && !op.origin.passed_on()) {
+  if (wants_state && (op.flags & op_flag::kTakesSnapshot) != 0) {
     Outcome outcome;
     outcome.state = large.head();
-    outcome.snapshot = std::make_shared<const Collection>(large);
-    return outcome;
+    if (!op.origin.passed_on()) {
+      outcome.snapshot = std::make_shared<const Collection>(large);
+      return outcome;
+    }
+    if (large.size() >= kMirroredTimes * core.config.large_elements_min &&
+        core.sends_differences(op.origin.passer)) {
+      const bool is_watch = (op.flags & op_flag::kWithoutValues) != 0;
+      outcome.is_answered = true;
+      outcome.integer =
+          static_cast<int64_t>(is_watch ? witness(large, now.cluster_ms) : large.digest());
+      return outcome;
+    }
   }
   const bool is_question = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
   return read_collection(large, op.flags,
@@ -34,7 +49,7 @@ std::optional<Outcome> answer_of(const CoordinatedOp& op, const Collection& larg
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
   }
-  auto answer = answer_of(op, *large, now);
+  auto answer = answer_of(core_, op, *large, now);
   if (!answer) {
     return false;
   }
@@ -135,13 +150,13 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
   if (asked == read.asked.end() || asked->status != Asked::Status::kWaiting) {
     return;
   }
-  if (read.phase != Phase::kAsking || (result.ok && !result.is_whole) || !core_.is_up(node)) {
+  if (read.phase == Phase::kAsking &&
+      (parts_.own.is_lost(*op) || (!result.ok && !core_.takes_writes()))) {
+    return begin_again(*op, now);
+  }
+  if (read.phase != Phase::kAsking || !result.ok || !result.is_whole) {
     asked->status = Asked::Status::kFailed;
     return judge(*op, now);
-  }
-  if (!result.ok || parts_.own.is_lost(*op)) {
-    read.wants_full_states = true;
-    return begin_again(*op, now);
   }
   const State& seen = read.answer != nullptr ? read.answer->state : read.merged;
   if (!result.has_news && (includes_context(seen.context, result.head.context) ||

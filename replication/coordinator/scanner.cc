@@ -193,7 +193,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
       strip_for_scan(entry, &state);
       auto [place, fresh] =
           scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, State{});
-      place->second = fresh ? std::move(state) : merge(place->second, state);
+      place->second = fresh ? std::move(state) : merge_scanned(place->second, state);
     }
   }
   judge(scan, now);

@@ -2,9 +2,17 @@
 
 #include <algorithm>
 
+#include "replication/causal/bug_bank.h"
 #include "replication/core/copy_tree.h"
 
 namespace kindred {
+
+namespace {
+
+/// Only hints have a round, and a scan reads none. So there it says that a state is an outline.
+constexpr Round kRoundOfOutlines = 1;
+
+}  // namespace
 
 LiveMark HeldKey::mark() const {
   return large != nullptr ? live_mark(*large) : live_mark(state);
@@ -14,7 +22,13 @@ LiveMark HeldKey::mark() const {
 /// than that of those written before it.
 LiveMark live_mark(const Collection& collection) {
   static_assert(Collection::kOutlinedElements >= LiveMark::kActorsMax);
-  LiveMark mark = live_mark(collection.outline());
+  const bool lives_on = collection.ends().empty() && collection.size() > 0;
+  LiveMark mark = lives_on ? live_mark(collection.head()) : live_mark(collection.outline());
+  if (lives_on) {
+    mark.live = true;
+    mark.siblings = 1;
+    mark.is_crowded = is_crowded(mark.clock, collection.size());
+  }
   mark.digest = std::max<Digest>(collection.digest(), 1);
   return mark;
 }
@@ -26,13 +40,27 @@ LiveMark live_mark(const RangeEntry& entry, const State& state) {
 }
 
 void strip_for_scan(const RangeEntry& entry, State* state) {
-  if (entry.outlined != 0) {
-    state->context.clear();
-  }
+  state->round = entry.outlined != 0 ? kRoundOfOutlines : state->round;
   for (Sibling& sibling : state->siblings) {
     sibling.value = Value{};
-    state->context.add_dot(sibling.dot);
   }
+}
+
+/// An outline has all ends, so these merge as ever. But that it lacks an element says nothing.
+State merge_scanned(const State& a, const State& b) {
+  State merged = merge(a, b);
+  const auto is_element = [&merged](const Sibling& sibling) {
+    return sibling.type != kTypeEnd && sibling.type != kTypeString && sibling.dot >= merged.floor;
+  };
+  for (const auto& [outline, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
+    if (outline->round == kRoundOfOutlines && !KINDRED_BUG(outline_hides_elements) &&
+        std::ranges::none_of(merged.siblings, is_element)) {
+      std::ranges::copy_if(other->siblings, std::back_inserter(merged.siblings), is_element);
+      std::sort(merged.siblings.begin(), merged.siblings.end(), DotOrder::stands_before);
+    }
+  }
+  merged.round = std::ranges::any_of(merged.siblings, is_element) ? a.round | b.round : 0;
+  return merged;
 }
 
 }  // namespace kindred

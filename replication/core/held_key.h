@@ -29,8 +29,9 @@ struct HeldKey {
 [[nodiscard]] LiveMark live_mark(const Collection& collection);
 /// Of the key, also where the entry has its outline. `state`: what the entry's record says.
 [[nodiscard]] LiveMark live_mark(const RangeEntry& entry, const State& state);
-/// Makes of the entry's state what a scan merges with other copies': it has no values, and an
-/// outline hides nothing that they show.
+/// Makes of the entry's state what a scan sends, and merges with other copies'. That shows whether
+/// the key lives, and its type.
 void strip_for_scan(const RangeEntry& entry, State* state);
+[[nodiscard]] State merge_scanned(const State& a, const State& b);
 
 }  // namespace kindred

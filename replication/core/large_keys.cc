@@ -1,73 +1,102 @@
 #include "replication/core/large_keys.h"
 
+#include <algorithm>
 #include <iterator>
-#include <utility>
 
 namespace kindred {
 
 [[gnu::noinline]] Collection* LargeKeys::use(const KeyRef& key) {
   const auto place = places_.find(key.hash);
-  if (place == places_.end() || place->second->name != key.key) {
+  if (place == places_.end() || place->second->key.ref().key != key.key) {
     return nullptr;
   }
-  may_have_grown_ = true;
+  may_have_grown_ = place->second->was_used = true;
   keys_.splice(keys_.begin(), keys_, place->second);
   return place->second->collection.get();
 }
 
+const LargeKeys::Outline* LargeKeys::find_outline(const KeyRef& key) const {
+  const auto place = outlines_.find(key.hash);
+  return place != outlines_.end() && place->second.key.ref().key == key.key ? &place->second
+                                                                            : nullptr;
+}
+
 Collection* LargeKeys::add(const KeyRef& key, Collection collection) {
-  if (const auto place = places_.find(key.hash); place != places_.end()) {
-    if (place->second->name != key.key) {
-      return nullptr;
-    }
-    erase(place->second);
+  erase(key);
+  if (places_.contains(key.hash)) {
+    return nullptr;
   }
-  may_have_grown_ = true;
+  may_have_grown_ = has_had_any_ = true;
   Key& added = keys_.emplace_front();
-  added.name.assign(key.key);
-  added.ref = key;
-  added.ref.key = added.name;
-  added.collection = std::make_unique<Collection>(std::move(collection));
+  added.key.assign(key);
+  added.collection = std::make_shared<Collection>(std::move(collection));
   places_[key.hash] = keys_.begin();
   return added.collection.get();
 }
 
 [[gnu::noinline]] void LargeKeys::erase(const KeyRef& key) {
+  outlines_.erase(key.hash);
   const auto place = places_.find(key.hash);
-  if (place != places_.end() && place->second->name == key.key) {
+  if (place != places_.end() && place->second->key.ref().key == key.key) {
     erase(place->second);
   }
 }
 
 LargeKeys::Keys::iterator LargeKeys::erase(Keys::iterator key) {
-  if (key->collection->size() >= kHugeElements) {
-    dropped_.push_back(std::move(*key->collection));
-  }
-  places_.erase(key->ref.hash);
+  discard(std::move(key->collection));
+  places_.erase(key->key.hash());
   return keys_.erase(key);
 }
 
-void LargeKeys::drop_if(const std::function<bool(const KeyRef& key)>& is_dropped) {
+void LargeKeys::discard(Shared collection) {
+  if (collection->size() >= kHugeElements) {
+    discarded_.push_back(std::move(collection));
+  }
+}
+
+void LargeKeys::drop_if(const std::function<bool(const KeyRef&, const State&)>& is_dropped) {
+  std::erase_if(outlines_, [&](const auto& one) {
+    return is_dropped(one.second.key.ref(), one.second.state);
+  });
   for (auto key = keys_.begin(); key != keys_.end();) {
-    key = is_dropped(key->ref) ? erase(key) : std::next(key);
+    key = is_dropped(key->key.ref(), key->collection->outline()) ? erase(key) : std::next(key);
+  }
+}
+
+void LargeKeys::drop_unused() {
+  outlines_.clear();
+  for (auto key = keys_.begin(); key != keys_.end();) {
+    key = std::exchange(key->was_used, false) ? std::next(key) : erase(key);
   }
 }
 
 void LargeKeys::keep_within(size_t large_bytes_max, size_t huge_bytes_max,
                             const KeyChanges& in_use) {
-  if (!std::exchange(may_have_grown_, false)) {
+  if (!std::exchange(may_have_grown_, false) || keys_.empty()) {
     return;
   }
+  const size_t most = std::ranges::max_element(keys_, {}, [](const Key& key) {
+                        return key.collection->size();
+                      })->collection->size();
+  bool has_largest = false;
   size_t large_bytes = 0;
   size_t huge_bytes = 0;
   for (auto key = keys_.begin(); key != keys_.end();) {
-    const bool is_huge = key->collection->size() >= kHugeElements;
+    const Collection& all = *key->collection;
+    const bool is_huge = all.size() >= kHugeElements;
+    if (is_huge && ((all.size() == most && !std::exchange(has_largest, true)) ||
+                    in_use.is_watched(key->key.hash()))) {
+      ++key;
+      continue;
+    }
     size_t& bytes = is_huge ? huge_bytes : large_bytes;
     const bool is_first = bytes == 0;
-    bytes += key->collection->memory_bytes();
-    const bool fits = is_huge ? bytes <= huge_bytes_max || in_use.is_watched(key->ref.hash)
-                              : bytes <= large_bytes_max;
-    key = is_first || fits ? std::next(key) : erase(key);
+    bytes += all.memory_bytes();
+    const bool stays = is_first || bytes <= (is_huge ? huge_bytes_max : large_bytes_max);
+    if (!stays && is_huge) {
+      outlines_[key->key.hash()] = {key->key, all.outline(), all.digest()};
+    }
+    key = stays ? std::next(key) : erase(key);
   }
 }
 

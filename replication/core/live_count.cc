@@ -10,10 +10,6 @@ namespace kindred {
 
 namespace {
 
-/// Entries that a context usually has beside those of siblings: the owners', and some to spare, so
-/// that not every restart is worth a round.
-constexpr size_t kUsualEntries = 6;
-
 /// All elements of a collection are one version of it.
 [[gnu::noinline]] size_t versions_of(const State& state) {
   if (!has_elements(state)) [[likely]] {
@@ -58,8 +54,7 @@ LiveMark live_mark(const State& state) {
   mark.written = !state.never_written();
   mark.clock = state.context.vector().size() + state.context.dots().size();
   mark.live = mark.siblings > 0;
-  mark.is_crowded =
-      mark.clock > std::min(state.siblings.size(), LiveMark::kActorsMax) + kUsualEntries;
+  mark.is_crowded = is_crowded(mark.clock, state.siblings.size());
   mark.digest = tree_digest(state);
   return mark;
 }

@@ -26,6 +26,12 @@ struct LiveMark {
   Digest digest = 0;        // tree_digest()
 };
 [[nodiscard]] LiveMark live_mark(const State& state);
+/// See LiveMark.
+constexpr bool is_crowded(size_t clock, size_t siblings) {
+  // The owners' entries, and some to spare, so that not every restart is worth a round.
+  constexpr size_t kUsualEntries = 6;
+  return clock > std::min(siblings, LiveMark::kActorsMax) + kUsualEntries;
+}
 
 /// Live keys of one copy, expired ones taken off as time passes without touching them: expiry times
 /// are counted in ticks of kTickMs, rounded up.

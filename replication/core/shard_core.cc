@@ -38,10 +38,6 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
   const auto before = std::exchange(cluster_, std::move(document));
   partitions_ = cluster_->partitions();
   dead_ = DeadRecords(*cluster_);
-  const bool is_flushed = before != nullptr && before->flush_stamp != cluster_->flush_stamp;
-  if (is_flushed) {
-    large_keys.drop_if([](const KeyRef&) { return true; });
-  }
   hints.set_slot_partitions(partitions_.slot_partitions());
   usual_copies_ = 0;
   for (uint32_t partition = 0; partition < partitions_.slot_partitions(); ++partition) {
@@ -272,11 +268,12 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
 }
 
 void ShardCore::trim_large_keys() {
-  large_keys.keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
-  std::vector<Collection> dropped = large_keys.take_dropped();
-  if (!dropped.empty() && large.runs_aside()) {
-    const auto shared = std::make_shared<std::vector<Collection>>(std::move(dropped));
-    large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+  for (LargeKeys* keys : {&large_keys, &mirrors}) {
+    keys->keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
+    if (auto discarded = keys->take_discarded(); !discarded.empty() && large.runs_aside()) {
+      const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
+      large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+    }
   }
 }
 
@@ -296,7 +293,9 @@ StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Dur
   }
   key_changes.note(key.hash);
   const StoreStatus status =
-      ports.amend(key, {collection.head(), joined.removed, joined.added}, durability, token);
+      large.keeps_collections()
+          ? large.store_collection(key, large_keys.share(key), durability, token)
+          : ports.amend(key, {collection.head(), joined.removed, joined.added}, durability, token);
   if (status == StoreStatus::kFailed) {
     ++metrics.storage_failures;
     copies.at(key.partition).actor = ports.random();
@@ -323,9 +322,15 @@ StoreStatus ShardCore::commit_change(const KeyRef& key, Collection& collection, 
 StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collection,
                                          Collection after, Durability durability, StoreToken token,
                                          Now now) {
+  // As a change it would be one batch of the engine, and be made on this thread.
+  std::optional<Collection::Joined> joined =
+      difference(collection, after, std::max(kHugeElements, after.size() / 16));
+  if (!joined) {
+    return commit_huge(key, live_mark(collection), std::move(after), durability, token, now);
+  }
   return amend_by(key, collection, durability, token, now, [&] {
-    std::swap(collection, after);
-    return difference(after, collection);
+    collection = std::move(after);
+    return std::move(*joined);
   });
 }
 
@@ -372,6 +377,22 @@ StoreStatus ShardCore::commit_state(const KeyRef& asked, const LiveMark& before,
   return commit_by(
       asked, before, live_mark(after), value_bytes(after), now,
       [&](const KeyRef& key) { return ports.store_state(key, after, durability, token); });
+}
+
+StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, Collection after,
+                                   Durability durability, StoreToken token, Now now) {
+  if (!large.runs_aside() || after.size() < kHugeElements) {
+    return commit_state(asked, before, after.full_state(), durability, token, now);
+  }
+  const StoreStatus status =
+      commit_by(asked, before, live_mark(after), after.value_bytes(), now, [&](const KeyRef& key) {
+        return large.store_collection(key, std::make_shared<const Collection>(after), durability,
+                                      token);
+      });
+  if (status != StoreStatus::kFailed) {
+    large_keys.add(asked, std::move(after));
+  }
+  return status;
 }
 
 StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before, const State& after,
@@ -443,7 +464,7 @@ OutcomeCode ShardCore::storage_error() const {
 
 void ShardCore::end_actor(uint16_t partition) {
   key_changes.note_all();
-  large_keys.drop_if([&](const KeyRef& key) {
+  large_keys.drop_if([&](const KeyRef& key, const State&) {
     return partitions_.first_layer(placed(key).partition) == partitions_.first_layer(partition);
   });
   for (uint32_t p = partitions_.first_layer(partition); p < copies.size();

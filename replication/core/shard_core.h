@@ -168,6 +168,7 @@ class ShardCore {
   CopyNews news;
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
+  LargeKeys mirrors;  // of other nodes' collections, for scripts here (CatchUps::mirror())
   ToldStamps told_stamps{config.told_keys_max};
   GuardedKeys guarded;
   SilentPeers silent;
@@ -354,6 +355,9 @@ class ShardCore {
   [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, Collection& collection,
                                               Collection after, Durability durability,
                                               StoreToken token, Now now);
+  /// The same in place of whatever the copy holds, with all of `after`, which stays in memory.
+  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const LiveMark& before, Collection after,
+                                        Durability durability, StoreToken token, Now now);
   /// False while the engine refuses: commit(), commit_hint() and erase_hint() don't ask it then.
   bool takes_writes() const { return storage == StorageTrouble::kNone; }
   /// Why records of so many bytes can't be written; kOk where they can.

@@ -4,11 +4,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string_view>
 
 #include "replication/causal/clock.h"
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
+#include "replication/ports/ports.h"
 
 namespace kindred {
 
@@ -61,6 +63,15 @@ class LargeRecordPorts {
   [[nodiscard]] virtual bool runs_aside() const { return false; }
   /// Only where runs_aside().
   virtual void run_aside(Aside&& /*work*/) {}
+  /// Only where runs_aside(): ShardPorts::store() of a large collection, in a time that does not
+  /// grow with it. The shard may change it again, and then stores it again.
+  [[nodiscard]] virtual StoreStatus store_collection(
+      const KeyRef& /*key*/, const std::shared_ptr<const Collection>& /*all*/,
+      Durability /*durability*/, StoreToken /*token*/) {
+    return StoreStatus::kFailed;
+  }
+  /// Whether the store holds them as they are, so that this costs less than ShardPorts::amend().
+  [[nodiscard]] virtual bool keeps_collections() const { return false; }
   /// A record that was made aside is used in this step: it is not checked, nor encoded again.
   virtual void take_up_made(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };

@@ -109,6 +109,7 @@ inline constexpr uint16_t kWantState = 256;
 // Beside kWantState: what a resolver makes of it in the outcome's value, if it makes one (COPY).
 inline constexpr uint16_t kWantResolved = 512;
 // Beside kWantState: Outcome::snapshot will do. Only reads have it, so it shares a write's bit.
+// Another node is answered by `integer`: the digest, or beside kWithoutValues the witness().
 inline constexpr uint16_t kTakesSnapshot = 8;
 // kRead: the value holds a question (encode_question()), and the answer is wanted, not the state's
 // values. Who doesn't know this flag tells the full state.

@@ -16,8 +16,8 @@ constexpr uint32_t kFewPages = 8;               // those who wait for more are t
 
 }  // namespace
 
-void CatchUps::add(const KeyRef& key, NodeId peer, DifferencePart part, Now now, Then then) {
-  const auto [place, is_new] = runs_.try_emplace({std::string(key.key), peer, part});
+void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then) {
+  const auto [place, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
   Run& run = place->second;
   std::vector<Then>& list = is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
   if (then || list.empty()) {
@@ -26,7 +26,8 @@ void CatchUps::add(const KeyRef& key, NodeId peer, DifferencePart part, Now now,
   if (is_new) {
     run.key.assign(key);
     run.peer = peer;
-    run.part = part;
+    run.kind = kind;
+    core_.key_changes.watch(key.hash);  // so it stays in memory
     begin(run, now);
   }
 }
@@ -75,8 +76,11 @@ void CatchUps::begin(Run& run, Now now) {
   run.page = 0;
   run.heard_us = now.mono_us;
   run.record = Value();
-  if (run.part == DifferencePart::kInvite) {
+  if (run.kind == Kind::kInvite) {
     ask(run, now);
+  } else if (run.kind == Kind::kMirror) {
+    HeldKey held{{}, core_.mirrors.find(run.key.ref())};
+    begin_walk(run, held, now);
   } else if (core_.takes_writes()) {
     load(run, now, &CatchUps::begin_walk);
   } else {
@@ -103,18 +107,25 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, No
 void CatchUps::begin_walk(Run& run, HeldKey& held, Now now) {
   run.premises = premises_of(key_of(run));
   run.heard_us = now.mono_us;
-  run.walk.emplace(held.large != nullptr ? *held.large : Collection(kTypeHash),
-                   core_.config.difference_limits);
+  set_walk(run, held.large != nullptr ? *held.large : Collection(kTypeHash));
   ask(run, now);
+}
+
+void CatchUps::set_walk(Run& run, const Collection& own) const {
+  using Aim = DifferenceWalk::Aim;
+  run.walk.emplace(own, core_.config.difference_limits,
+                   run.kind == Kind::kMirror ? Aim::kCopy : Aim::kMerge);
 }
 
 void CatchUps::ask(Run& run, Now now) {
   const KeyRef key = key_of(run);
-  DifferenceFetch fetch{run.id,   core_.epoch(key.partition), key, run.part,
-                        run.page, core_.dead().up_to(key)};
+  DifferenceFetch fetch{
+      run.id,   core_.epoch(key.partition),
+      key,      run.kind == Kind::kInvite ? DifferencePart::kInvite : DifferencePart::kPage,
+      run.page, core_.dead().up_to(key)};
   const std::string question = run.walk ? run.walk->question() : std::string();
   fetch.question = question;
-  if (run.walk && !run.walk->own().head().never_written()) {
+  if (run.kind == Kind::kPull && !run.walk->own().head().never_written()) {
     fetch.known = core_.ports.encode(key, run.walk->own().head());
   }
   run.phase = Run::Phase::kAsking;
@@ -124,6 +135,9 @@ void CatchUps::ask(Run& run, Now now) {
 }
 
 void CatchUps::release_snapshot(const Run& run) {
+  if (run.walk && run.page > kFewPages) {
+    core_.large_keys.discard(std::make_shared<const Collection>(run.walk->merged()));
+  }
   if (run.walk && core_.is_up(run.peer)) {
     core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferencePart::kEnd});
   }
@@ -157,13 +171,16 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
   if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kFilling) {
     return pause(*run, now);
   }
-  if (run->part == DifferencePart::kInvite) {
+  if (run->kind == Kind::kInvite) {
     return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
   }
-  core_.see_round(key_of(*run).partition, reply.rounds.committed);
+  if (run->kind == Kind::kPull) {
+    core_.see_round(key_of(*run).partition, reply.rounds.committed);
+  }
   const bool is_same_snapshot =
       run->page == 0 || reply.digest == run->digest || KINDRED_BUG(difference_of_two_moments);
-  if (!is_same_snapshot || !may_take_in(*run) || reply.rounds.clean < run->premises.round) {
+  if (!is_same_snapshot || (run->kind == Kind::kPull &&
+                            (!may_take_in(*run) || reply.rounds.clean < run->premises.round))) {
     return pause(*run, now);
   }
   take_page(*run, reply, now);
@@ -184,7 +201,10 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   if (++run.page > kFewPages) {
     core_.large.note_moved(key.hash);
   }
-  if (core_.is_reaped(key, reply.digest)) {
+  if (run.kind == Kind::kMirror && reply.type == kTypeString) {
+    return end(run, /*ok=*/false, now);
+  }
+  if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
     return load(run, now, &CatchUps::store);  // the peer has not done yet what was agreed
   }
   if (reply.type == kTypeString) {
@@ -193,7 +213,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   }
   if (reply.type != run.walk->own().type() && Collection::suits(reply.type)) {
     const bool has_asked_for_all = run.walk->own().head().never_written();
-    run.walk.emplace(Collection(reply.type), core_.config.difference_limits);
+    set_walk(run, Collection(reply.type));
     if (!has_asked_for_all) {
       return ask(run, now);
     }
@@ -202,7 +222,21 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     ++core_.metrics.damaged_records_received;
     return end(run, /*ok=*/false, now);
   }
-  run.walk->is_done() ? load(run, now, &CatchUps::store) : ask(run, now);
+  if (!run.walk->is_done()) {
+    return ask(run, now);
+  }
+  run.kind == Kind::kMirror ? keep_mirror(run, now) : load(run, now, &CatchUps::store);
+}
+
+void CatchUps::keep_mirror(Run& run, Now now) {
+  const Collection& copy = run.walk->merged();
+  run.result.mirror = std::make_shared<const Collection>(copy);
+  if (Collection* kept = core_.mirrors.find(run.key.ref()); kept != nullptr) {
+    *kept = copy;
+  } else {
+    core_.mirrors.add(run.key.ref(), copy);
+  }
+  end(run, copy.digest() == run.digest, now);
 }
 
 /// In one step: a copy that had some pages would lack elements that its context knows of.
@@ -243,19 +277,15 @@ StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
   }
   const LiveMark mark = held.mark();
   held.take_full_state();
-  const State after =
-      held.state.never_written() ? merged.full_state() : merge(held.state, merged.full_state());
-  const Digest after_digest = digest(after);
-  if (!is_needed(after_digest)) {
-    return StoreStatus::kDone;
+  if (merged.takes(held.state)) {
+    merge_into(&merged, held.state);
+    return is_needed(merged.digest())
+               ? core_.commit_huge(key, mark, merged, durability, run.id, now)
+               : StoreStatus::kDone;
   }
-  const bool stays = after_digest == merged.digest() && !core_.is_slow_to_encode(key, after) &&
-                     Collection::suits(after, core_.config.large_elements_min);
-  const StoreStatus status = core_.commit_state(key, mark, after, durability, run.id, now);
-  if (stays && status != StoreStatus::kFailed) {
-    core_.large_keys.add(key, std::move(merged));
-  }
-  return status;
+  const State after = merge(held.state, merged.full_state());
+  return is_needed(digest(after)) ? core_.commit_state(key, mark, after, durability, run.id, now)
+                                  : StoreStatus::kDone;
 }
 
 /// The peer has no large collection.
@@ -297,7 +327,8 @@ void CatchUps::end(Run& run, bool ok, Now now) {
   const std::vector<Then> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
   if (run.waiting.empty()) {
     by_id_.erase(run.id);
-    runs_.erase(Name(run.key.ref().key, run.peer, run.part));
+    core_.key_changes.unwatch(run.key.hash());
+    runs_.erase(Name(run.key.ref().key, run.peer, run.kind));
   } else {
     run.tries = 0;
     run.walk.reset();

@@ -21,7 +21,8 @@ struct CaughtUp {
   bool has_news = false;  // this copy has changed by it
   bool is_ahead = false;  // and holds something that the other did not
   State head;             // the other's context and floor
-  uint64_t bytes = 0;     // both ways
+  LargeKeys::Shared mirror;  // of CatchUps::mirror()
+  uint64_t bytes = 0;        // both ways
 };
 
 /// Brings two copies of a key together of which one at least is a large collection, at the cost of
@@ -37,15 +38,20 @@ class CatchUps {
 
   /// Merges the peer's copy into this node's.
   void pull(const KeyRef& key, NodeId peer, Now now, Then then) {
-    add(key, peer, DifferencePart::kPage, now, std::move(then));
+    add(key, peer, Kind::kPull, now, std::move(then));
   }
   /// Has the peer do that with this node's. Only `ok` is told.
   void invite(const KeyRef& key, NodeId peer, Now now, Then then) {
-    add(key, peer, DifferencePart::kInvite, now, std::move(then));
+    add(key, peer, Kind::kInvite, now, std::move(then));
   }
   enum class Await : uint8_t { kOwnCopy, kBothCopies };
   /// The first, and then the second if the peer lacks something.
   void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then);
+  /// Makes what ShardCore::mirrors has of the key the same as the peer's collection. Stores
+  /// nothing, so this node need not own the key. Fails where the peer has no large collection.
+  void mirror(const KeyRef& key, NodeId peer, Now now, Then then) {
+    add(key, peer, Kind::kMirror, now, std::move(then));
+  }
 
   void on_reply(NodeId from, const DifferenceReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
@@ -53,7 +59,8 @@ class CatchUps {
   bool active() const { return !runs_.empty(); }
 
  private:
-  using Name = std::tuple<std::string, NodeId, DifferencePart>;  // key, peer, what is asked
+  enum class Kind : uint8_t { kPull, kInvite, kMirror };
+  using Name = std::tuple<std::string, NodeId, Kind>;  // key, peer
   /// While these stay, the copy has lost nothing of what it held, and nothing of that has died.
   struct Premises {
     ActorId actor = 0;
@@ -73,7 +80,7 @@ class CatchUps {
     Phase phase = Phase::kPaused;
     KeyHolder key;
     NodeId peer = 0;
-    DifferencePart part = DifferencePart::kPage;
+    Kind kind = Kind::kPull;
     uint32_t tries = 0;
     uint32_t page = 0;
     uint64_t due_us = 0;
@@ -87,10 +94,12 @@ class CatchUps {
     std::vector<Then> next;  // came when it had begun
   };
 
-  void add(const KeyRef& key, NodeId peer, DifferencePart part, Now now, Then then);
+  void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then);
   void begin(Run& run, Now now);
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now));
   void begin_walk(Run& run, HeldKey& held, Now now);
+  void set_walk(Run& run, const Collection& own) const;
+  void keep_mirror(Run& run, Now now);
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);

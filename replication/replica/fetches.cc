@@ -175,7 +175,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
   task.kind = Task::Kind::kRange;
   task.from = from;
   task.range = message;
-  task.range.takes_outlines = !message.values_wanted || core_.sends_differences(from);
+  task.range.takes_outlines = core_.sends_differences(from);
   task.rounds = core_.rounds(message.partition);
   task.record = Value::copied(message.after_key);
   task.range.after_key = task.record.bytes();

@@ -9,6 +9,8 @@ namespace {
 
 constexpr size_t kKeysMax = 8;                  // whose states are fetched at once
 constexpr size_t kBytesMax = size_t{16} << 20;  // of a key
+/// A catch-up takes little. So more keys may wait for one, with fewer writes each.
+constexpr size_t kKeysInPlaceOfOne = 128;
 constexpr uint32_t kTimesMax = 4;
 constexpr uint64_t kPatienceUs = 5'000'000;
 
@@ -20,7 +22,8 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
   if (place == keys_.end()) {
     const auto before = again_.find(key.hash);
     const uint32_t times = before == again_.end() ? 0 : before->second;
-    if (keys_.size() >= kKeysMax || times >= kTimesMax) {
+    if (keys_.size() >= kKeysMax * (core_.sends_differences(from) ? kKeysInPlaceOfOne : 1) ||
+        times >= kTimesMax) {
       return refuse(from, message.id);
     }
     place = keys_.try_emplace(key.hash).first;
@@ -31,7 +34,7 @@ void LateWrites::hold(NodeId from, const LookedWrite& message, const KeyRef& key
     ask(place->second, now);
   }
   Key& late = place->second;
-  if (late.bytes > kBytesMax) {
+  if (late.bytes > kBytesMax / (keys_.size() > kKeysMax ? kKeysInPlaceOfOne : 1)) {
     return refuse(from, message.id);
   }
   late.writes.emplace_back().keep(from, message);

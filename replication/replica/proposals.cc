@@ -234,7 +234,8 @@ void Proposals::take_in(Open& proposal, NodeId from, const VoteCount& count, boo
     proposal.of_all.heard |= is_asked ? 0 : sender;
   }
   join(proposal.count, count);
-  go_on(proposal, before, is_asked && proposal.unstored == VoteCount{} ? from : 0, now);
+  const bool has_its_word = proposal.unstored == VoteCount{} || KINDRED_BUG(voter_answers_unstored);
+  go_on(proposal, before, is_asked && has_its_word ? from : 0, now);
 }
 
 /// A guard's no counts once it is stored, so that after a start it knows whether it may say aye.

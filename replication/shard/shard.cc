@@ -90,6 +90,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
     const DatabaseSet databases = core_.dead().changed_since(dead_before);
     sweep_.start(databases);
     expiry_.on_flush(databases, now);
+    flush_large_keys(now);
   }
   if (any_changed && !is_first) {
     core_.ports.copies_changed();
@@ -510,7 +511,7 @@ bool Shard::needs_tick() const {
          fill_.active() || departure_.active() || sweep_.active() || handoff_.active() ||
          tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
          catch_ups_.active() || difference_answers_.active() || core_.large_keys.needs_care() ||
-         (core_.has_cluster() && reaper_.active());
+         core_.mirrors.needs_care() || (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.

@@ -137,6 +137,7 @@ class Shard {
   void start_reaping(Now now) {
     reaper_.start_cycle(now);
     waits_.drop_silent(now);
+    core_.mirrors.drop_unused();
   }
   /// Compares this shard's copies with the other owners', and brings together what differs; the
   /// driver calls it every anti-entropy-interval-ms. While a cycle is under way, a call changes
@@ -196,8 +197,8 @@ class Shard {
     return coordinator_.in_flight() + replica_.in_flight() + look_replica_.in_flight();
   }
   /// What a load found, where another thread has made a collection of it. It is kept in memory
-  /// unless a flush made some of it dead.
-  void keep_large(const KeyRef& key, const Collection& collection);
+  /// unless a flush made some of it dead. False: all of it is, so its head will do for loaded().
+  [[nodiscard]] bool keep_large(const KeyRef& key, const LargeKeys::Shared& collection);
   /// In place of loaded(), where the key is a large collection in memory: that is newer than what
   /// an engine shows. False, and nothing was done, where it is not.
   [[nodiscard]] bool loaded_in_memory(StoreToken token, const KeyRef& key, Now now);
@@ -231,6 +232,7 @@ class Shard {
   void receive_one(NodeId from, const DifferenceFetch& message, Now now);
   void receive_one(NodeId from, const DifferenceReply& message, Now now);
   void fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done, Now now);
+  void flush_large_keys(Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   [[nodiscard]] bool place_copy(uint16_t partition, bool is_first, Epoch epoch_before,

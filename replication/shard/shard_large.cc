@@ -8,10 +8,30 @@
 
 namespace kindred {
 
-void Shard::keep_large(const KeyRef& key, const Collection& collection) {
-  if (core_.large_keys.find(key) == nullptr &&
-      collection.by_dot().at(0)->dot.stamp > core_.dead().up_to(key)) {
-    core_.large_keys.add(key, collection);
+bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
+  const Stamp dead_up_to = core_.dead().up_to(key);
+  if (core_.large_keys.find(key) == nullptr && collection->by_dot().at(0)->dot.stamp > dead_up_to) {
+    core_.large_keys.add(key, *collection);
+  } else {
+    core_.large_keys.discard(collection);
+  }
+  return collection->head().highest_stamp() > dead_up_to;
+}
+
+/// Those that are dead are erased at once: the sweep, or their next write, would have to load them.
+void Shard::flush_large_keys(Now now) {
+  std::vector<KeyHolder> dead;
+  core_.large_keys.drop_if([&](const KeyRef& key, const State& outline) {
+    const Stamp dead_up_to = core_.dead().up_to(key);
+    if (outline.highest_stamp() <= dead_up_to) {
+      dead.emplace_back().assign(key);
+    }
+    return !outline.is_newer_than(dead_up_to);
+  });
+  for (const KeyHolder& key : dead) {
+    if (core_.commit(key.ref(), {}, {}, {}, Durability::kMemory, 0, now) == StoreStatus::kFailed) {
+      return;  // the sweep finds them
+    }
   }
 }
 
@@ -39,7 +59,13 @@ void Shard::fill_in_outline(StoreToken token, std::span<const RangeEntry> entrie
     entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
     entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();
   }
-  const KeyRef key = std::ranges::find_if(entries, &RangeEntry::is_left_out)->key;
+  RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_left_out);
+  const KeyRef key = first.key;
+  if (const LargeKeys::Outline* known = core_.large_keys.find_outline(key); known != nullptr) {
+    first.record = kept.emplace_back(core_.encode_to_keep(key, known->state)).bytes();
+    first.outlined = std::max<Digest>(known->digest, 1);
+    return range_read(token, /*ok=*/true, page, done, now);
+  }
   loads_.load({&key, 1}, now,
               [this, token, done, page = std::move(page), kept = std::move(kept),
                layers = core_.partitions().layers()](LoadStatus status, KeyLoads::Keys,

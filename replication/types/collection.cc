@@ -83,24 +83,20 @@ bool Collection::suits(uint8_t type) {
          type == kTypeStream;
 }
 
-Collection::Collection(State state) {
-  state.own();
+Collection::Collection(const State& state) {
   head_.context = state.context;
   head_.floor = state.floor;
   std::vector<const Sibling*> all;
   std::vector<const Sibling*> elements;
   all.reserve(state.siblings.size());
   elements.reserve(state.siblings.size());
-  for (Sibling& sibling : state.siblings) {
+  for (const Sibling& sibling : state.siblings) {
     value_bytes_ += sibling.value.size();
-    const Sibling* kept = new SharedElement(std::move(sibling));
+    const Sibling* kept = SharedElement::make(sibling);
     all.push_back(kept);
     (kept->type == kTypeEnd ? ends_ : elements).push_back(kept);
   }
   type_ = elements.front()->type;
-  loaded_bytes_ = value_bytes_;
-  loaded_left_ = all.size();
-  loaded_until_ = all.back()->dot;
   by_dot_.assign(all);
   std::vector<const Sibling*> placed;
   std::copy_if(elements.begin(), elements.end(), std::back_inserter(placed),
@@ -141,7 +137,7 @@ Digest Collection::digest() const {
 }
 
 Dot Collection::highest_dot() const {
-  return size() == 0 ? head_.floor : std::max(head_.floor, by_dot_.at(size() - 1)->dot);
+  return size() == 0 ? head_.floor : std::max(head_.floor, by_dot_.last()->dot);
 }
 
 State Collection::full_state() const {
@@ -182,6 +178,9 @@ bool Collection::has_ended(uint64_t now_ms) const {
 }
 
 bool Collection::is_over(uint64_t now_ms) const {
+  if (!has_ended(now_ms)) {
+    return false;
+  }
   State ends;
   for (const Sibling* end : ends_) {
     ends.siblings.push_back(*end);
@@ -211,11 +210,9 @@ bool Collection::is_replaced_by(const State& state) const {
 }
 
 const Sibling* Collection::find(const Dot& dot) const {
-  const size_t rank = by_dot_.count_before([&dot](uint64_t stamp, const Sibling& sibling) {
-    return stamp != dot.stamp ? stamp < dot.stamp : sibling.dot < dot;
-  });
-  const Sibling* found = rank < size() ? by_dot_.at(rank) : nullptr;
-  return found != nullptr && found->dot == dot ? found : nullptr;
+  const Sibling* found = nullptr;
+  by_dot_.visit_key(dot.stamp, [&](const Sibling& one) { found = one.dot == dot ? &one : found; });
+  return found;
 }
 
 bool Collection::has_other(const Sibling& element) const {
@@ -235,9 +232,8 @@ bool Collection::has_other(const Sibling& element) const {
   return first < by_place_.size() && place_of(*by_place_.at(first)) == place;
 }
 
-const Sibling* Collection::add(Sibling sibling) {
-  sibling.value.own();  // it may lie in a message
-  const Sibling* kept = new SharedElement(std::move(sibling));
+const Sibling* Collection::add(const Sibling& sibling) {
+  const Sibling* kept = SharedElement::make(sibling);
   value_bytes_ += kept->value.size();
   by_dot_.insert(kept);
   if (kept->type == kTypeEnd) {
@@ -258,7 +254,6 @@ const Sibling* Collection::add(Sibling sibling) {
 }
 
 void Collection::remove(const Sibling* sibling) {
-  loaded_left_ -= loaded_left_ > 0 && sibling->dot <= loaded_until_ ? 1 : 0;
   value_bytes_ -= sibling->value.size();
   if (sibling->type == kTypeEnd) {
     ends_.erase(std::find(ends_.begin(), ends_.end(), sibling));
@@ -269,7 +264,7 @@ void Collection::remove(const Sibling* sibling) {
     if (!is_list()) {
       by_name_.erase(sibling);
     }
-    hidden_ -= has_other(*sibling) ? 1 : 0;
+    hidden_ -= hidden_ > 0 && has_other(*sibling) ? 1 : 0;
     std::erase(lent_, sibling);
   }
   by_dot_.erase(sibling);  // last, as it may be gone then

@@ -42,7 +42,7 @@ class Collection {
   [[nodiscard]] static bool suits(const State& state, size_t elements_min);
   [[nodiscard]] static bool suits(uint8_t type);
   /// Of a state that suits.
-  explicit Collection(State state);
+  explicit Collection(const State& state);
   /// One that was never written, for a type that suits.
   explicit Collection(uint8_t type) : type_(type), by_place_(TypeOrder{type}) {}
 
@@ -53,11 +53,8 @@ class Collection {
   size_t size() const { return by_dot_.size(); }
   /// What the elements' values take.
   uint64_t value_bytes() const { return value_bytes_; }
-  /// About what all of it takes in memory, with what is kept of elements that have gone.
-  size_t memory_bytes() const {
-    return size() * kBytesAnElement +
-           (loaded_left_ > 0 ? std::max(loaded_bytes_, value_bytes_) : value_bytes_);
-  }
+  /// About what all of it takes in memory.
+  size_t memory_bytes() const { return size() * kBytesAnElement + value_bytes_; }
   /// The same as of the state.
   [[nodiscard]] Digest digest() const;
   [[nodiscard]] Dot highest_dot() const;
@@ -99,12 +96,17 @@ class Collection {
   /// Whether a merge would take in a sibling of that dot.
   bool is_news(const Dot& dot) const { return !head_.context.covers(dot) && !(dot < head_.floor); }
   /// It is of this type, or an end, and not there. The head stays as it is.
-  const Sibling* add(Sibling sibling);
+  const Sibling* add(const Sibling& sibling);
   /// One that find() gave.
   void remove(const Sibling* sibling);
   /// Takes in another's context and floor. Adds the dots of what goes with that to `removed`, which
   /// may be null.
   void join_head(const State& other, std::vector<Dot>* removed = nullptr);
+  /// For a copy of another collection, once it has the same siblings.
+  void set_head(const State& other) {
+    head_.context = other.context;
+    head_.floor = other.floor;
+  }
   /// kindred::prune(). Looks at every element.
   bool prune(std::span<const ActorId> in_use);
 
@@ -132,7 +134,7 @@ class Collection {
 
  private:
   /// A sibling, and its places in the orders.
-  static constexpr size_t kBytesAnElement = 160;
+  static constexpr size_t kBytesAnElement = 144;
 
   bool is_list() const { return type_ == kTypeList; }
   bool has_place(const Sibling& element) const;
@@ -142,10 +144,6 @@ class Collection {
   State head_;
   uint8_t type_ = kTypeString;
   uint64_t value_bytes_ = 0;
-  // The values that it began with lie in one block, as long as any of them is left.
-  uint64_t loaded_bytes_ = 0;
-  size_t loaded_left_ = 0;
-  Dot loaded_until_;
   size_t hidden_ = 0;  // elements beside a newer one of their name, or in their place
   std::vector<const Sibling*> ends_;
   std::vector<const Sibling*> lent_;
@@ -167,16 +165,10 @@ namespace kindred {
 
 template <typename Visit>
 void Collection::visit_versions(std::string_view name, Visit visit) const {
-  const uint64_t place = walk_place(name);
-  const size_t first = by_name_.count_before([&](uint64_t key, const Sibling& element) {
-    return key != place ? key < place : element_of(element).name < name;
-  });
-  by_name_.visit(first, [&](const Sibling& element) {
-    const bool is_one = element_of(element).name == name;
-    if (is_one) {
+  by_name_.visit_key(walk_place(name), [&](const Sibling& element) {
+    if (element_of(element).name == name) {
       visit(element);
     }
-    return is_one;
   });
 }
 

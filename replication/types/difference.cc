@@ -71,14 +71,15 @@ class Slice {
 
 /// The merge within one range, in which the other side has `listed`. Leaves the head.
 void merge_range(Collection* into, const StampRange& range, const State& head,
-                 std::span<const Sibling> listed) {
+                 std::span<const Sibling> listed, DifferenceWalk::Aim aim) {
+  const bool copies = aim == DifferenceWalk::Aim::kCopy;
   std::vector<const Sibling*> gone;
   auto theirs = listed.begin();
   Slice(*into, range).visit([&](const Sibling& own) {
     while (theirs != listed.end() && theirs->dot < own.dot) {
       ++theirs;
     }
-    const bool is_dead = head.context.covers(own.dot) || own.dot < head.floor;
+    const bool is_dead = copies || head.context.covers(own.dot) || own.dot < head.floor;
     if ((theirs == listed.end() || theirs->dot != own.dot) &&
         (is_dead || KINDRED_BUG(difference_drops_unseen)) &&
         !KINDRED_BUG(difference_keeps_removed)) {
@@ -90,27 +91,31 @@ void merge_range(Collection* into, const StampRange& range, const State& head,
     into->remove(sibling);
   }
   for (const Sibling& sibling : listed) {
-    if (into->is_news(sibling.dot)) {
+    if (copies ? into->find(sibling.dot) == nullptr : into->is_news(sibling.dot)) {
       into->add(sibling);
     }
   }
 }
 
-void compare_range(const Collection& before, const Collection& after, const StampRange& range,
-                   Collection::Joined* found) {
+/// False where more than `count_max` differ in all.
+bool compare_range(const Collection& before, const Collection& after, const StampRange& range,
+                   size_t count_max, Collection::Joined* found) {
   constexpr size_t kComparedAtOnce = 256;
   const Slice old(before, range);
   const Slice fresh(after, range);
   if (old.size() == fresh.size() && old.sum() == fresh.sum()) {
-    return;
+    return true;
+  }
+  const size_t surplus = std::max(old.size(), fresh.size()) - std::min(old.size(), fresh.size());
+  if (found->added.size() + found->removed.size() + surplus > count_max) {
+    return false;
   }
   if (!old.is_short(kComparedAtOnce) && !fresh.is_short(kComparedAtOnce)) {
     std::vector<StampRange> halves;
     old.split(2, &halves);
-    for (const StampRange& half : halves) {
-      compare_range(before, after, half, found);
-    }
-    return;
+    return std::ranges::all_of(halves, [&](const StampRange& half) {
+      return compare_range(before, after, half, count_max, found);
+    });
   }
   const std::vector<const Sibling*> olds = old.siblings();
   const std::vector<const Sibling*> news = fresh.siblings();
@@ -119,6 +124,7 @@ void compare_range(const Collection& before, const Collection& after, const Stam
   std::ranges::set_difference(olds, news, std::back_inserter(gone), by_dot);
   std::ranges::set_difference(news, olds, std::back_inserter(found->added), by_dot);
   std::ranges::transform(gone, std::back_inserter(found->removed), &Sibling::dot);
+  return true;
 }
 
 /// As much as the page takes, and all that have the last one's stamp.
@@ -153,14 +159,16 @@ std::span<const Sibling> take_within(const StampRange& range, std::span<const Si
 
 }  // namespace
 
-Collection::Joined difference(const Collection& before, const Collection& after) {
+std::optional<Collection::Joined> difference(const Collection& before, const Collection& after,
+                                             size_t count_max) {
   Collection::Joined found;
-  compare_range(before, after, StampRange(), &found);
-  return found;
+  return compare_range(before, after, StampRange(), count_max, &found)
+             ? std::optional(std::move(found))
+             : std::nullopt;
 }
 
 void merge_into(Collection* into, const Collection& other) {
-  const Collection::Joined differing = difference(*into, other);
+  const Collection::Joined differing = *difference(*into, other);
   for (const Dot& dot : differing.removed) {
     if (other.head().context.covers(dot)) {
       into->remove(into->find(dot));
@@ -180,7 +188,7 @@ void merge_into(Collection* into, const State& other) {
     return;
   }
   merge_range(into, {0, other.highest_stamp()}, other,
-              {other.siblings.data(), other.siblings.size()});
+              {other.siblings.data(), other.siblings.size()}, DifferenceWalk::Aim::kMerge);
   into->join_head(other);
 }
 
@@ -215,8 +223,8 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
 }
 
 /// Mostly a copy lacks the newest elements, and that is told by the first page.
-DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
-    : own_(own), limits_(limits), merged_(own) {
+DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits, Aim aim)
+    : own_(own), limits_(limits), aim_(aim), merged_(own) {
   const StampRange held{0, std::min(own.highest_dot().stamp, StampRange().last - 1)};
   std::vector<StampRange> ranges;
   if (const Slice slice(own, held); slice.is_short(limits.listed_max)) {
@@ -245,7 +253,7 @@ bool DifferenceWalk::take(const DifferencePage& page) {
     return false;
   }
   std::span<const Sibling> listed(page.listed.siblings.data(), page.listed.siblings.size());
-  const Stamp known_until = page.listed.highest_stamp();
+  const Stamp known_until = aim_ == Aim::kCopy ? StampRange().last : page.listed.highest_stamp();
   std::vector<StampRange> left;
   size_t looked_at = 0;
   for (const char byte : page.verdicts) {
@@ -258,25 +266,25 @@ bool DifferenceWalk::take(const DifferencePage& page) {
     const Slice own(own_, range);
     const std::span<const Sibling> theirs = take_within(range, &listed);
     if (verdict == RangeVerdict::kListed) {
-      merge_range(&merged_, range, page.listed, theirs);
+      merge_range(&merged_, range, page.listed, theirs, aim_);
     } else if (verdict == RangeVerdict::kListedInPart && !theirs.empty() &&
                theirs.back().dot.stamp < range.last) {
       left.push_back({theirs.back().dot.stamp + 1, range.last});
-      merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs);
+      merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs, aim_);
     } else if (own.is_short(limits_.listed_max)) {
       return false;  // it was to be listed
     } else if (verdict != RangeVerdict::kEmpty || own.size() > limits_.elements_max) {
       own.split(limits_.parts, &left);
     } else if (looked_at < limits_.elements_max) {
       looked_at += own.size();
-      merge_range(&merged_, range, page.listed, {});
+      merge_range(&merged_, range, page.listed, {}, aim_);
     } else {
       left.push_back(range);  // enough for one page
     }
   }
   open_.insert(open_.begin(), left.begin(), left.end());
   if (is_done()) {
-    merged_.join_head(page.listed);
+    aim_ == Aim::kCopy ? merged_.set_head(page.listed) : merged_.join_head(page.listed);
   }
   return listed.empty();
 }

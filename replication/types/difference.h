@@ -14,7 +14,10 @@
 namespace kindred {
 
 /// What `after` lacks of `before`, and has beyond it. `added` is good as long as `after` has them.
-[[nodiscard]] Collection::Joined difference(const Collection& before, const Collection& after);
+/// Nothing where that is more than `count_max` siblings.
+[[nodiscard]] std::optional<Collection::Joined> difference(const Collection& before,
+                                                           const Collection& after,
+                                                           size_t count_max = SIZE_MAX);
 /// As merge() of their states. Both are of one type.
 void merge_into(Collection* into, const Collection& other);
 /// The same with a state that it takes().
@@ -52,7 +55,11 @@ struct DifferencePage {
 /// Merges a snapshot with one at another node, page by page.
 class DifferenceWalk {
  public:
-  DifferenceWalk(const Collection& own, const DifferenceLimits& limits);
+  enum class Aim : uint8_t {
+    kMerge,
+    kCopy,  // ends with just what the other has. That must be told of no known context
+  };
+  DifferenceWalk(const Collection& own, const DifferenceLimits& limits, Aim aim = Aim::kMerge);
 
   const Collection& own() const { return own_; }
   /// The same until take() is called.
@@ -66,6 +73,7 @@ class DifferenceWalk {
  private:
   const Collection own_;
   const DifferenceLimits limits_;
+  const Aim aim_;
   Collection merged_;            // has the head of own_ until the end
   std::deque<StampRange> open_;  // ascending
 };

@@ -69,7 +69,9 @@ void Draft::add(const KeyRef& key, const Outcome& read, const Keyspace* keyspace
     return;
   }
 
-  const State of_snapshot = read.snapshot ? read.snapshot->full_state() : State();
+  const State of_snapshot = !read.snapshot                            ? State()
+                            : read.snapshot->is_over(time_.surely_ms) ? read.snapshot->outline()
+                                                                      : read.snapshot->full_state();
   const State& state = read.snapshot ? of_snapshot : read.state;
   const bool is_plain = state.siblings.size() == 1 && !has_elements(state);
   const Sibling* old = is_plain ? &state.siblings.front() : winner(state, time_.now_ms);

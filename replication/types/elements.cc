@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "replication/causal/bug_bank.h"
 #include "replication/types/hyperloglog.h"
 #include "replication/types/list_places.h"
 
@@ -163,7 +164,9 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
         (may_be_dead && !lifetimes.is_alive(sibling, now_ms))) {
       continue;
     }
-    shown.type = std::min(shown.type, sibling.type);
+    shown.type = KINDRED_BUG(higher_type_shows) && shown.type != kTypeEnd
+                     ? std::max(shown.type, sibling.type)
+                     : std::min(shown.type, sibling.type);
     shown.dot = std::max(shown.dot, sibling.dot);
   }
   shown.expire_at_ms = lifetimes.next_end_ms(now_ms);

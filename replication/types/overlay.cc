@@ -22,7 +22,7 @@ void Overlay::apply(const Siblings& before, const Siblings& after) {
     if (sibling.dot.is_zero()) {
       Sibling added = sibling;
       added.dot = {++last_made_up_, 1};
-      all_.add(std::move(added));
+      all_.add(added);
     }
   }
 }
@@ -45,6 +45,9 @@ Siblings Overlay::changed() const {
     if (end->dot.stamp <= last_read_) {
       siblings.push_back(*end);
     }
+  }
+  for (const Sibling* element : all_.lent()) {
+    siblings.push_back(*element);
   }
   const auto was_read = [this](Stamp stamp, const Sibling&) { return stamp <= last_read_; };
   append_from(all_.by_dot().count_before(was_read), &siblings);

@@ -18,7 +18,7 @@ class Overlay {
   /// An action has made `after` of the part `before`. Siblings without a dot are new.
   void apply(const Siblings& before, const Siblings& after);
 
-  /// The ends and what is new, as a Workspace has them: what is new has no dot.
+  /// What every Excerpt has and what is new, as a Workspace has them: what is new has no dot.
   [[nodiscard]] Siblings changed() const;
   /// The same with all other elements.
   [[nodiscard]] Siblings all() const;

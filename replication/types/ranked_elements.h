@@ -9,27 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "replication/causal/state.h"
+#include "replication/types/shared_element.h"
 
 namespace kindred {
-
-/// An element that a collection and its snapshots share. It never changes.
-struct SharedElement : Sibling {
-  explicit SharedElement(Sibling sibling) : Sibling(std::move(sibling)) {}
-
-  /// Both only of siblings that are SharedElements, made by `new`. The last release deletes it.
-  static void hold(const Sibling* element) {
-    static_cast<const SharedElement*>(element)->holders.fetch_add(1, std::memory_order_relaxed);
-  }
-  static void release(const Sibling* element) {
-    const auto* shared = static_cast<const SharedElement*>(element);
-    if (shared->holders.fetch_sub(1, std::memory_order_acq_rel) == 1) {
-      delete shared;
-    }
-  }
-
-  mutable std::atomic<uint32_t> holders{0};
-};
 
 /// Elements in an order, each found by the order and by its rank, the number of those that stand
 /// before it. A B+ tree with counts: adding, removing and finding one is O(log N).
@@ -81,7 +63,8 @@ class RankedElements {
 
   /// It must be there.
   void erase(const Sibling* element) {
-    erase_from(root_, {order_.key(*element), element});
+    const Entry entry{order_.key(*element), element};
+    erase_from(root_, entry, sum_of(entry));
     while (size() > 0 && !root_.node->is_leaf && items<Branch>(root_).size() == 1) {
       root_ = Subtree(items<Branch>(root_).front());
     }
@@ -126,6 +109,16 @@ class RankedElements {
     const auto place = std::partition_point(entries.begin(), entries.end(), is_before);
     return count + static_cast<size_t>(place - entries.begin());
   }
+
+  /// Calls `visit(element)` for those that have that key, and looks at no other.
+  template <typename Visit>
+  void visit_key(uint64_t key, Visit visit) const {
+    if (size() > 0 && key <= root_.last.key) {
+      visit_key_in(root_, key, visit);
+    }
+  }
+  /// Null where there is none.
+  const Sibling* last() const { return root_.last.element; }
 
   /// The sum of digest_of() the dots of those before that rank. Only with `Order::kIsPrimary`.
   uint64_t sum_before(size_t rank) const {
@@ -293,10 +286,10 @@ class RankedElements {
   }
   /// The first that does not end before the entry, or the last.
   auto child_for(auto& children, const Entry& entry) const {
-    const auto child =
-        std::partition_point(children.begin(), children.end() - 1,
-                             [&](const Subtree& one) { return precedes(one.last, entry); });
-    bring_near(*child);
+    auto child = children.begin();
+    while (child + 1 != children.end() && precedes(child->last, entry)) {
+      ++child;
+    }
     return child;
   }
 
@@ -310,7 +303,7 @@ class RankedElements {
       return split_if_full<Leaf>(tree, is_last && entries.back().element == entry.element);
     }
     auto& children = own_items<Branch>(tree);
-    const auto child = child_for(children, entry);
+    const auto child = precedes(tree.last, entry) ? children.end() - 1 : child_for(children, entry);
     is_last = is_last && child + 1 == children.end();
     if (Subtree upper = insert_into(*child, entry, is_last); upper.node != nullptr) {
       children.insert(child + 1, std::move(upper));
@@ -332,16 +325,17 @@ class RankedElements {
     return true;
   }
 
-  void erase_from(Subtree& tree, const Entry& entry) const {
+  void erase_from(Subtree& tree, const Entry& entry, uint64_t sum) const {
     tree.count -= 1;
-    tree.sum -= sum_of(entry);
+    tree.sum -= sum;
     if (tree.node->is_leaf) {
       auto& entries = own_items<Leaf>(tree);
       entries.erase(place_in(entries, entry));
     } else {
       auto& children = own_items<Branch>(tree);
       const auto child = child_for(children, entry);
-      erase_from(*child, entry);
+      bring_near(*child);
+      erase_from(*child, entry, sum);
       if (child->count == 0) {
         children.erase(child);
       } else if (children.size() > 1 && is_sparse(*child)) {
@@ -357,6 +351,29 @@ class RankedElements {
   static bool is_sparse(const Subtree& tree) {
     return tree.node->is_leaf ? tree.count < Leaf::kItemsMax / 2
                               : items<Branch>(tree).size() < Branch::kItemsMax / 2;
+  }
+
+  /// `tree` does not end before the key.
+  template <typename Visit>
+  static void visit_key_in(const Subtree& tree, uint64_t key, Visit& visit) {
+    bring_near(tree);
+    if (tree.node->is_leaf) {
+      const auto& entries = items<Leaf>(tree);
+      for (auto entry = std::ranges::lower_bound(entries, key, {}, &Entry::key);
+           entry != entries.end() && entry->key == key; ++entry) {
+        __builtin_prefetch(entry->element + 1);  // its value, as a rule
+        visit(*entry->element);
+      }
+      return;
+    }
+    for (const Subtree& child : items<Branch>(tree)) {
+      if (child.last.key >= key) {
+        visit_key_in(child, key, visit);
+      }
+      if (child.last.key > key) {
+        return;
+      }
+    }
   }
 
   /// False where `visit` was.

@@ -265,7 +265,9 @@ uint64_t witness(const Collection& all, uint64_t now_ms) {
 }
 
 uint64_t witness(const Outcome& read, uint64_t now_ms) {
-  return read.snapshot ? witness(*read.snapshot, now_ms) : witness(read.state, now_ms);
+  return read.snapshot      ? witness(*read.snapshot, now_ms)
+         : read.is_answered ? static_cast<uint64_t>(read.integer)
+                            : witness(read.state, now_ms);
 }
 
 std::string encode_program(const TransactionProgram& program) {

@@ -182,6 +182,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   const bool is_left = adds || has_collection();
   if (request.what == ElementRequest::What::kRemove) {
     outcome.has_value = !is_left;
+    replaces_ = replaces_ || (!is_left && KINDRED_BUG(removal_by_stamp));
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
   if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
@@ -306,7 +307,7 @@ Mutation Workspace::result() {
     result.elements.read_beside = std::move(read_beside_);
     result.elements.replaces = replaces_;
     result.elements.ended_ms = ended_ms_;
-    result.elements.is_end_sure = sight_ == Sight::kQuorum;
+    result.elements.is_end_sure = sight_ == Sight::kQuorum || KINDRED_BUG(one_copy_ends_elements);
     result.elements.drops_beside = drops_beside_;
     return result;
   }

@@ -21,7 +21,7 @@ Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t t
     : Workspace(Excerpt(all).state(), nullptr, time, ttl_ms, Sight::kQuorum,
                 Excerpt(all).beside()) {
   overlay_ = std::make_unique<Overlay>(all);
-  if (beside_.count == 0 || !all.lent().empty()) {
+  if (beside_.count == 0) {
     leave_overlay();
   }
 }

@@ -114,6 +114,12 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
   uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
+  StoreStatus store_collection(const KeyRef& key, const LargeKeys::Shared& all,
+                               Durability durability, StoreToken token) override {
+    return note_large_store(key, store_.store_collection(key, all, durability, token), token,
+                            all->memory_bytes());
+  }
+  bool keeps_collections() const override { return store_.keeps_collections(); }
   void note_moved(uint64_t key_hash) override { outlet_.key_moves(key_hash); }
   [[nodiscard]] bool has_room_for(size_t bytes) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
@@ -170,7 +176,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
     return shard_.loaded_in_memory(token, key, outlet_.now());
   }
   void loads_huge(uint64_t key_hash, uint64_t elements) override;
-  void loaded_huge(const KeyRef& key, const Collection& collection) override;
+  bool loaded_collection(const KeyRef& key, const LargeKeys::Shared& all) override {
+    return shard_.keep_large(key, all);
+  }
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                   bool done) override;
   void storage_changed(StorageTrouble trouble, std::string_view text) override;

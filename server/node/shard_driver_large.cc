@@ -136,11 +136,6 @@ void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
   outlet_.key_moves(key_hash);
 }
 
-void ShardDriver::loaded_huge(const KeyRef& key, const Collection& collection) {
-  large_work_.end(LargeWork::kAnybody, key.hash);
-  shard_.keep_large(key, collection);
-}
-
 void ShardDriver::run_aside(Aside&& work) {
   const uint64_t key_hash = work.key_hash;
   large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us, key_hash);

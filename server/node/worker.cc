@@ -33,7 +33,12 @@ std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& co
                                        DirectStore::RunAside run_aside) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
-    return std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_aside));
+    auto store = std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_aside));
+    // Its one setting is a bound, for which it has to see all that is stored.
+    if (config.storage_engine == "memory" && config.engine_settings.empty()) {
+      store->keep_collections();
+    }
+    return store;
   }
   return std::make_unique<ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
                                          syncs_all(config, capabilities), held);

@@ -36,6 +36,7 @@ WorkerFigures Worker::figures() {
   figures.failed_writes = store_->failed_writes();
   if (engine_capabilities_.thread_bound || setup_.index == 0) {
     figures.engine = engine_.stats();
+    store_->add_own_figures(&figures.engine);
   }
   if (!driver_) {
     return figures;

@@ -29,7 +29,8 @@ RingFigures Worker::ring_figures() {
   RingFigures figures;
   if (engine_capabilities_.thread_bound || setup_.index == 0) {
     // What an engine has not written out yet it may not count as data.
-    const plugins::EngineStats stats = engine_.stats();
+    plugins::EngineStats stats = engine_.stats();
+    store_->add_own_figures(&stats);
     figures.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
   }
   if (!driver_) {

@@ -3,6 +3,7 @@
 #include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
+#include "replication/types/collection.h"
 
 #include <algorithm>
 
@@ -11,7 +12,9 @@ namespace kindred {
 /// A large record that is still the block which was stored is not checked again.
 LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
   if (record.size() < kLargeValueBytes) [[likely]] {
-    return decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
+    return decode_record(key, record, state)    ? LoadStatus::kLoaded
+           : collections_.contains(stored_key_) ? LoadStatus::kPending
+                                                : LoadStatus::kCorrupt;
   }
   if (Value held = Value::traced(record); held.is_owned()) {
     large_records_.add({key.hash, std::move(held)});
@@ -74,7 +77,36 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
   if (!making_.empty()) [[unlikely]] {
     replace_making();
   }
+  if (!collections_.empty()) [[unlikely]] {
+    collections_.erase(stored_key_);
+  }
   return StoreStatus::kDone;
+}
+
+StoreStatus DirectStore::store_collection(const KeyRef& key,
+                                          const std::shared_ptr<const Collection>& all,
+                                          Durability durability, StoreToken token) {
+  if (!keeps_collections_) {
+    return StateStore::store_unencoded(key, all->full_state(), durability, token);
+  }
+  encode_stored_key(key, &stored_key_);
+  if (const auto kept = collections_.find(stored_key_); kept != collections_.end()) {
+    kept->second = all;
+    replace_making();
+    return StoreStatus::kDone;
+  }
+  const StoreStatus status = store(key, kRecordLeftOut, durability, token);
+  if (status == StoreStatus::kDone) {
+    collections_.emplace(stored_key_, all);
+  }
+  return status;
+}
+
+void DirectStore::add_own_figures(plugins::EngineStats* stats) const {
+  for (const auto& [stored_key, all] : collections_) {
+    stats->data_bytes += all->value_bytes();
+    stats->memory_bytes += all->memory_bytes();
+  }
 }
 
 /// The engine would copy a record that shares its block with many others, as those of a transaction
@@ -127,6 +159,7 @@ void DirectStore::read_range(const FetchRange& range, StoreToken token) {
 
 void DirectStore::quarantine(const KeyRef& key) {
   encode_stored_key(key, &stored_key_);
+  collections_.erase(stored_key_);
   std::string damaged;
   batch_.clear();
   if (engine_.get(stored_key_, &damaged).ok()) {
@@ -162,6 +195,9 @@ bool DirectStore::deliver_made(StoreClient& client) {
     const bool ok =
         making->is_replaced ||
         engine_.put(stored_key, making->record.bytes(), plugins::Durability::kNone).ok();
+    if (ok && !making->is_replaced) {
+      collections_.erase(stored_key);
+    }
     if (KeyRef key; !ok && decode_stored_key(stored_key, partitions_, &key)) {
       ++failed_writes_;
       State shown;
@@ -175,6 +211,20 @@ bool DirectStore::deliver_made(StoreClient& client) {
   return has_delivered;
 }
 
+/// False where `stored_key_` is none that is kept here.
+bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
+  const auto kept = collections_.find(stored_key_);
+  if (kept == collections_.end()) {
+    return false;
+  }
+  const auto all = std::make_shared<const Collection>(*kept->second);
+  const bool lives = client.loaded_collection(load.key, all);
+  if (!client.loaded_in_memory(load.token, load.key)) {
+    client.loaded(load.token, LoadStatus::kLoaded, lives ? all->full_state() : all->head());
+  }
+  return true;
+}
+
 bool DirectStore::deliver_loads(StoreClient& client) {
   bool has_delivered = false;
   for (Load& load : std::exchange(loads_, {})) {
@@ -182,6 +232,10 @@ bool DirectStore::deliver_loads(StoreClient& client) {
     encode_stored_key(load.key, &stored_key_);
     if (is_being_made(stored_key_)) {
       loads_.push_back(std::move(load));
+      continue;
+    }
+    has_delivered = true;
+    if (deliver_collection(load, client)) {
       continue;
     }
     std::string record;
@@ -195,7 +249,6 @@ bool DirectStore::deliver_loads(StoreClient& client) {
       result = status.not_found() ? LoadStatus::kLoaded : failed_load(status);
     }
     client.loaded(load.token, result, state);
-    has_delivered = true;
   }
   return has_delivered;
 }
@@ -214,10 +267,15 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
     has_delivered = true;
   }
   bool pauses = false;
+  const auto record_of = [this](std::string_view stored_key, std::string* record) {
+    if (const auto kept = collections_.find(std::string(stored_key)); kept != collections_.end()) {
+      encode_record(key_with_hash(stored_key), kept->second->full_state(), record);
+    }
+  };
   for (auto& [token, range, after] : std::exchange(ranges_, {})) {
     // A range sees all that was stored before it.
     const bool waits = !making_.empty() && making_.front().second->number <= after;
-    if (waits || !range.go_on(engine_, partitions_)) {
+    if (waits || !range.go_on(engine_, partitions_, record_of)) {
       ranges_.push_back({token, std::move(range), after});
       pauses = pauses || !waits;
       continue;

@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -38,11 +39,19 @@ class DirectStore final : public StateStore {
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
+  [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
+                                             const std::shared_ptr<const Collection>& all,
+                                             Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
+  /// From now on a large collection that changes lies here alone, as the shard has it. The engine
+  /// has kRecordLeftOut in its place. Only for an engine that is nothing but this process's memory.
+  void keep_collections() { keeps_collections_ = true; }
+  bool keeps_collections() const override { return keeps_collections_; }
+  void add_own_figures(plugins::EngineStats* stats) const override;
   void flush() override;
   bool deliver(StoreClient& client) override;
   void stop() override { pinned_.reset(); }
@@ -79,6 +88,7 @@ class DirectStore final : public StateStore {
   void replace_making();
   bool deliver_made(StoreClient& client);
   bool deliver_loads(StoreClient& client);
+  [[nodiscard]] bool deliver_collection(const Load& load, StoreClient& client);
   bool deliver_ranges(StoreClient& client);
   void tell_range(StoreToken token, const RangeContent& content, StoreClient& client);
 
@@ -88,6 +98,8 @@ class DirectStore final : public StateStore {
   const RunAside run_aside_;
   std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;  // by stored key, in order
   std::list<std::shared_ptr<Checking>> checking_;
+  bool keeps_collections_ = false;
+  std::unordered_map<std::string, std::shared_ptr<const Collection>> collections_;  // by stored key
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;

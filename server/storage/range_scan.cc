@@ -88,7 +88,8 @@ void RangeContent::check_large() {
   }
 }
 
-bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) {
+bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions,
+                      const RecordOf& record_of) {
   FetchRange range = range_;
   range.after_key = after_key_;
   content_.partition = range.partition;
@@ -114,6 +115,10 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions) 
         next_.assign(stored_key);
       }
       return !pauses;
+    }
+    if (record == kRecordLeftOut && !range.takes_outlines && record_of) {
+      record_of(stored_key, &bare);
+      record = bare;
     }
     is_full = !content_.pieces.empty() &&
               (content_.pieces.size() >= range.entries_max ||

@@ -48,8 +48,11 @@ class RangeRead {
 
   explicit RangeRead(const FetchRange& asked) : range_(asked), after_key_(asked.after_key) {}
 
+  /// Makes the record for which the engine has kRecordLeftOut.
+  using RecordOf = std::function<void(std::string_view stored_key, std::string* record)>;
   /// Reads on, on whatever thread the engine allows; false where it pauses.
-  [[nodiscard]] bool go_on(plugins::Engine& engine, const KeyPartitions& partitions);
+  [[nodiscard]] bool go_on(plugins::Engine& engine, const KeyPartitions& partitions,
+                           const RecordOf& record_of = nullptr);
   /// Once there is no more to read; the read is over.
   RangeContent take_content() { return std::move(content_); }
 

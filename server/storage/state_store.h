@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string_view>
 
+#include "plugins/api/engine.h"
 #include "plugins/api/status.h"
 #include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
@@ -25,10 +27,14 @@ class StoreClient {
   /// In its place, where the client has the key in memory, as it has those that it amends. False
   /// where it has not.
   virtual bool loaded_in_memory(StoreToken /*token*/, const KeyRef& /*key*/) { return false; }
-  /// A load of a huge collection has begun, and takes long.
+  /// A load of a huge collection has begun, and takes long. With 0 elements: it has ended.
   virtual void loads_huge(uint64_t /*key_hash*/, uint64_t /*elements*/) {}
-  /// What it found, which is current. Comes before its loads are answered.
-  virtual void loaded_huge(const KeyRef& /*key*/, const Collection& /*collection*/) {}
+  /// What it found, which is current. Comes before its loads are answered. False: it is dead, and
+  /// its head will do for these.
+  virtual bool loaded_collection(const KeyRef& /*key*/,
+                                 const std::shared_ptr<const Collection>& /*all*/) {
+    return true;
+  }
   virtual void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                           bool done) = 0;
   /// The engine takes no writes, for another reason than before, or takes them again (kNone).
@@ -67,6 +73,13 @@ class StateStore {
                                                     Durability durability, StoreToken token) {
     return store_owned(key, Value::kept(large_records_.encode(key, state)), durability, token);
   }
+  /// Both as LargeRecordPorts has them.
+  [[nodiscard]] virtual StoreStatus store_collection(const KeyRef& key,
+                                                     const std::shared_ptr<const Collection>& all,
+                                                     Durability durability, StoreToken token) = 0;
+  virtual bool keeps_collections() const { return false; }
+  /// Adds what it holds itself to the engine's figures.
+  virtual void add_own_figures(plugins::EngineStats* /*stats*/) const {}
   /// `change`: what encode_collection_change() made, of a record that is there. Needs SplitRecords.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,
                                           Durability durability, StoreToken token) = 0;

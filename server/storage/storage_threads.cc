@@ -424,12 +424,12 @@ void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
   std::vector<StorageResult> news(1);
   news.front().kind = StorageResult::Kind::kLongLoad;
   news.front().stored_key = result->stored_key;
-  news.front().elements = elements;
+  news.front().elements = result->elements = elements;
   publish(&news);
   State state;
   result->status = split_->get_state(result->stored_key, &result->record, &state);
   if (Collection::suits(state, kManyElements)) {
-    result->huge = std::make_shared<const Collection>(std::move(state));
+    result->huge = std::make_shared<const Collection>(state);
   } else if (!state.never_written()) {
     encode_record(key_with_hash(result->stored_key), state, &result->record);
   }

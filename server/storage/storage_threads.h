@@ -51,7 +51,7 @@ struct StorageResult {
   std::string record;                      // as found
   CheckedRecord checked;                   // in its place, where it is large and sound
   std::shared_ptr<const Collection> huge;  // the same, where it is that
-  uint64_t elements = 0;  // kLongLoad, which tells that the load of `stored_key` has begun
+  uint64_t elements = 0;  // of a huge record; kLongLoad tells that its load has begun
   RangeContent content;   // kRange
 };
 

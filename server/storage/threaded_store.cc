@@ -80,7 +80,8 @@ LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& w
   if (write.unencoded == nullptr) [[likely]] {
     return read_own(key, write.record, state);
   }
-  *state = write.unencoded->state;
+  const UnencodedRecord& unencoded = *write.unencoded;
+  *state = unencoded.collection != nullptr ? unencoded.collection->full_state() : unencoded.state;
   return LoadStatus::kLoaded;
 }
 
@@ -142,7 +143,18 @@ StoreStatus ThreadedStore::store_owned(const KeyRef& key, Value record, Durabili
 
 StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state,
                                            Durability durability, StoreToken token) {
-  UnencodedRecord unencoded{KeyRef(), state};
+  return add_unencoded(key, {KeyRef(), state}, durability, token);
+}
+
+StoreStatus ThreadedStore::store_collection(const KeyRef& key,
+                                            const std::shared_ptr<const Collection>& all,
+                                            Durability durability, StoreToken token) {
+  return add_unencoded(key, {KeyRef(), State(), std::make_shared<const Collection>(*all)},
+                       durability, token);
+}
+
+StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unencoded,
+                                         Durability durability, StoreToken token) {
   unencoded.key.hash = key.hash;
   GroupedWrite write;
   write.unencoded = &unencoded;
@@ -267,7 +279,9 @@ bool ThreadedStore::deliver(StoreClient& client) {
   if (!behind_changes_.empty()) [[unlikely]] {
     load_behind_changes(client);
   }
-  return !results_.empty();
+  const bool has_delivered = !results_.empty();
+  std::erase_if(results_, [](const StorageResult& result) { return result.huge != nullptr; });
+  return has_delivered;
 }
 
 void ThreadedStore::tell_storage(const plugins::Status& status, StoreClient& client) {
@@ -348,6 +362,9 @@ void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const Sho
 
 // Each is answered with the state as it is then: the answer to the one before may have stored.
 void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client) {
+  if (result.elements != 0) {
+    client.loads_huge(loading_.at(result.stored_key).hash, 0);
+  }
   if (loading_.at(result.stored_key).is_changed || has_to_wait(result.stored_key)) {
     return load_again(result.stored_key, client);
   }
@@ -358,10 +375,9 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   key.hash = loading.hash;
   KeyRef placed;
   const bool is_placed = decode_stored_key(result.stored_key, partitions_, &placed);
-  if (result.huge != nullptr && is_placed && !loading.overtaken &&
-      find_unstored(result.stored_key) == nullptr) {
-    client.loaded_huge(placed, *result.huge);
-  }
+  const bool is_dead = result.huge != nullptr && is_placed && !loading.overtaken &&
+                       find_unstored(result.stored_key) == nullptr &&
+                       !client.loaded_collection(placed, result.huge);
   for (const StoreToken token : loading.tokens) {
     if (is_placed && client.loaded_in_memory(token, placed)) {
       continue;
@@ -380,7 +396,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     } else if (loading.overtaken) {
       status = read_own(key, loading.record, &state);
     } else if (result.huge != nullptr) {
-      state = result.huge->full_state();
+      state = is_dead ? result.huge->head() : result.huge->full_state();
       status = LoadStatus::kLoaded;
     } else if (result.checked.record.size() != 0) {
       status = read_own(key, result.checked.record, &state);

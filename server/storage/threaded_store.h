@@ -34,6 +34,9 @@ class ThreadedStore final : public StateStore {
                                         StoreToken token) override;
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
+                                             const std::shared_ptr<const Collection>& all,
+                                             Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
@@ -68,6 +71,8 @@ class ThreadedStore final : public StateStore {
   void ask_engine(std::string stored_key);
   StoreStatus add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
                         StoreToken token);
+  StoreStatus add_unencoded(const KeyRef& key, UnencodedRecord unencoded, Durability durability,
+                            StoreToken token);
   void add(const GroupedWrite& write);
   void finish_writes(const StorageResult& result, StoreClient& client);
   void finish_large(const StorageResult& result, StoreClient& client);

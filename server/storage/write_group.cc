@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "protocol/record/hash.h"
+#include "replication/types/collection.h"
 
 namespace kindred {
 
@@ -17,6 +18,14 @@ uint32_t hash_of(std::string_view stored_key) {
 }
 
 }  // namespace
+
+Value GroupedWrite::encoded() const {
+  if (unencoded == nullptr) {
+    return record;
+  }
+  const auto& [key, state, collection] = *unencoded;
+  return encode_large_record(key, collection != nullptr ? collection->full_state() : state);
+}
 
 WriteGroup::WriteGroup()
     : first_bytes_(std::make_unique_for_overwrite<std::byte[]>(kFirstBytes)),

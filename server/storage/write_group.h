@@ -18,6 +18,7 @@ namespace kindred {
 struct UnencodedRecord {
   KeyRef key;  // its hash alone
   State state;
+  std::shared_ptr<const Collection> collection = nullptr;  // in its place
 };
 
 /// One write on its way to the engine.
@@ -34,9 +35,7 @@ struct GroupedWrite {
   const UnencodedRecord* unencoded = nullptr;  // in place of `record`; never in a group
 
   /// `record`, or a copy of the state's values where it is yet to be made.
-  Value encoded() const {
-    return unencoded != nullptr ? encode_large_record(unencoded->key, unencoded->state) : record;
-  }
+  Value encoded() const;
 };
 
 /// A range that is read behind a group's writes.

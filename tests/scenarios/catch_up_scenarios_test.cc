@@ -65,6 +65,19 @@ class CatchUp : public testing::Test {
   int64_t run(NodeId node, const Operation& operation) {
     return outcome(node, submit(node, operation)).integer;
   }
+  const Outcome& read_for_script(NodeId node, uint16_t more_flags = 0) {
+    Operation read = modify(Modification::kNone);
+    read.kind = OpKind::kRead;
+    read.flags = Draft::kReadFlags | more_flags;
+    return outcome(node, submit(node, read));
+  }
+  const std::vector<ScannedKey>& scan() {
+    ScanRequest request;
+    request.cursor = uint64_t{key_.slot} << ScanRequest::kHashBits;
+    shard(1).submit_scan(1, request, world_.now);
+    world_.settle();
+    return world_.peer(1).pages.at(1).keys;
+  }
   void set_reachable(NodeId away, bool is_reachable) {
     for (NodeId node = 1; node <= 4; ++node) {
       if (node != away) {
@@ -253,23 +266,36 @@ TEST_F(CatchUp, AScanFindsTheKeyWhereOutlinesDiffer) {
   run(2, on_members(What::kRemove, 0));
   run(2, on_members(What::kRemove, kMembers - 40, 40));
   set_reachable(1, true);
-  ScanRequest scan;
-  scan.cursor = uint64_t{key_.slot} << ScanRequest::kHashBits;
-  shard(1).submit_scan(1, scan, world_.now);
-  world_.settle();
-  ASSERT_EQ(world_.peer(1).pages.at(1).keys.size(), 1U);
-  EXPECT_EQ(world_.peer(1).pages.at(1).keys.front().type, kTypeSet);
+  EXPECT_EQ(scan().at(0).type, kTypeSet);
+}
+
+TEST_F(CatchUp, AScanDoesNotGoByAnEndThatWasTakenBack) {
+  Operation expire = modify(Modification::kExpire);
+  expire.expire_at_ms = world_.now.cluster_ms + 5000;
+  run(1, expire);
+  set_reachable(1, false);
+  run(2, modify(Modification::kPersist));
+  set_reachable(1, true);
+  world_.now.cluster_ms += 10'000;
+  EXPECT_EQ(scan().size(), 1U);
+}
+
+TEST_F(CatchUp, ANodeWithoutACopyKeepsAMirrorForItsScripts) {
+  EXPECT_TRUE(read_for_script(4).snapshot->full_state() == stored(1));
+  leave_behind(1);
+  const State mirrored = read_for_script(4).snapshot->full_state();
+  EXPECT_TRUE(mirrored == stored(2));
+  EXPECT_LT(world_.bytes, kFewBytes);
+  const Outcome& watched = read_for_script(4, op_flag::kWithoutValues);
+  EXPECT_EQ(witness(watched, 0), witness(mirrored, 0));
 }
 
 TEST_F(CatchUp, AScriptRunsOnASnapshotAndLosesToALaterWrite) {
   for (const bool is_overtaken : {false, true}) {
-    Operation read = modify(Modification::kNone);
-    read.kind = OpKind::kRead;
-    read.flags = Draft::kReadFlags;
     world_.bytes = 0;
     Draft draft;
     draft.begin(world_.now.cluster_ms, 0, UINT32_MAX);
-    draft.add(key_, outcome(2, submit(2, read)), nullptr);
+    draft.add(key_, read_for_script(2), nullptr);
     EXPECT_EQ(draft.run({0, on_members(What::kRemove, is_overtaken ? 1 : 2)}).integer, 1);
     EXPECT_TRUE(draft.end_command());
     if (is_overtaken) {

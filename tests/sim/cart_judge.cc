@@ -11,6 +11,7 @@ namespace {
 
 /// An element's stamp may lie so much below the dot that its client was told.
 constexpr uint64_t kBelowDotMs = 5;
+constexpr uint64_t kHaltUsMax = 5'000'000;
 
 bool is_after(const Call& later, const Call& earlier) {
   return earlier.is_known() && earlier.ended_us < later.began_us;
@@ -46,15 +47,21 @@ uint64_t CartJudge::latest_ms(const Ended& end) const {
 }
 
 /// Something may have taken an element whose client was told that it is there.
-bool CartJudge::may_have_gone(const std::string& field, const Added& add) const {
+bool CartJudge::may_have_gone(const std::string& field, const Added& add, uint64_t by_us) const {
   const bool was_removed =
       std::any_of(removals_.begin(), removals_.end(), [&](const Removed& removal) {
         return removal.took_any && removal.field.value_or(field) == field &&
-               !is_after(add.call, removal.call);
+               removal.call.began_us <= by_us && removal.call.write != add.call.write &&
+               (!is_after(add.call, removal.call) || add.at_ms <= removal.floor_ms + kBelowDotMs);
       });
   return was_removed || std::any_of(ends_.begin(), ends_.end(), [&](const Ended& end) {
+           // A node that was halted may carry out an EXPIRE whose time has passed. That is a DEL.
+           const bool may_be_late =
+               !end.call.is_known() && add.call.began_us < end.call.began_us + kHaltUsMax;
            return end.was_applied && end.end_ms != 0 && end.end_ms <= now_ms_ &&
-                  add.at_ms <= latest_ms(end) + unsure_ms_ && !is_cancelled(end, add);
+                  end.call.began_us <= by_us &&
+                  (may_be_late ||
+                   (add.at_ms <= latest_ms(end) + unsure_ms_ && !is_cancelled(end, add)));
          });
 }
 
@@ -79,11 +86,30 @@ bool CartJudge::was_ended(const Added& add) const {
   });
 }
 
+bool CartJudge::is_right(const Seen& read) const {
+  const Added& add = adds_.at(read.field);
+  if (!is_after(read.call, add.call)) {
+    return true;
+  }
+  if (!read.was_there) {
+    return may_have_gone(read.field, add, read.call.ended_us);
+  }
+  return std::ranges::none_of(removals_, [&](const Removed& removal) {
+    return removal.took_any && removal.field.value_or(read.field) == read.field &&
+           is_after(removal.call, add.call) && is_after(read.call, removal.call);
+  });
+}
+
 std::string CartJudge::check(bool is_sloppy, Oracle& oracle) {
   unsure_ms_ = kBelowDotMs + oracle.clock_error_ms_max();
   // Only now: a node that was halted may take a request long after its client has given up.
   for (Ended& end : ends_) {
     end.end_ms = oracle.write(end.call.write).expire_at_ms;
+  }
+  for (const Seen& read : reads_) {
+    if (!is_sloppy && !is_right(read)) {
+      return "a read of a cart was wrong about " + read.field + ":\n    " + describe(read.call);
+    }
   }
   for (const std::string& field : left_) {
     const auto add = adds_.find(field);

@@ -27,6 +27,13 @@ class CartJudge {
     std::optional<std::string> field;  // none: all that it saw (DEL)
     bool took_any = false;             // as far as is known
     bool left_none = false;
+    uint64_t floor_ms = 0;  // it also takes what is stamped up to then, seen or not
+  };
+  /// A read whose quorum meets every write's.
+  struct Seen {
+    Call call;
+    std::string field;
+    bool was_there = false;
   };
   struct Ended {
     Call call;
@@ -37,6 +44,7 @@ class CartJudge {
 
   void added(const std::string& field, Added add) { adds_.emplace(field, std::move(add)); }
   void removed(Removed removal) { removals_.push_back(std::move(removal)); }
+  void seen(Seen read) { reads_.push_back(std::move(read)); }
   void ended(Ended end) { ends_.push_back(std::move(end)); }
 
   /// What all copies hold at the end.
@@ -46,7 +54,9 @@ class CartJudge {
 
  private:
   uint64_t latest_ms(const Ended& end) const;
-  bool may_have_gone(const std::string& field, const Added& add) const;
+  bool may_have_gone(const std::string& field, const Added& add,
+                     uint64_t by_us = Call::kNever) const;
+  bool is_right(const Seen& read) const;
   bool must_have_gone(const std::string& field, const Added& add, bool is_sloppy) const;
   bool was_ended(const Added& add) const;
   bool is_cancelled(const Ended& end, const Added& add) const;
@@ -54,6 +64,7 @@ class CartJudge {
   std::map<std::string, Added> adds_;
   std::vector<Removed> removals_;
   std::vector<Ended> ends_;
+  std::vector<Seen> reads_;
   std::vector<std::string> left_;
   uint64_t now_ms_ = 0;
   uint64_t unsure_ms_ = 0;

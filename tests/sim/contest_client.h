@@ -53,6 +53,7 @@ class ContestClient {
 
   /// Reads these keys one after the other, as a script does. `run` is not called where that fails.
   void draft(size_t contest, std::vector<uint32_t> keys, std::function<void(Draft&)> run);
+  uint32_t key_of(size_t contest, uint32_t key) const;
   Request written(size_t contest, const Draft& draft) const;
 
   /// A plain GET: what it shows, and what WATCH keeps of it. `done` is not called where it fails.
@@ -72,7 +73,6 @@ class ContestClient {
   bool may_begin() const;
   uint64_t pause_us();
   void read_for_draft(size_t contest, std::vector<uint32_t> keys, std::function<void(Draft&)> run);
-  uint32_t key_of(size_t contest, uint32_t key) const;
   void send(size_t contest, Request request, Call call,
             std::function<void(Call&, const Reply&, Fate)> done);
   void check_served(const Call& call, const Reply& reply, Fate fate);

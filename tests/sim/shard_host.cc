@@ -122,61 +122,6 @@ void ShardHost::submit_scan(ClientToken token, const ScanRequest& request) {
   end();
 }
 
-void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost) {
-  Step step;
-  step.brought = ghost.met;
-  if (const auto* ack = std::get_if<ReplicateAck>(&message)) {
-    step.id = ack->id;
-  } else if (const auto* fetched = std::get_if<FetchReply>(&message)) {
-    step.id = fetched->id;
-    if (auto place = reading_.find(fetched->id); place != reading_.end() && fetched->has_record) {
-      place->second.met = join(place->second.met, ghost.met);
-    }
-    step.brought = nullptr;
-    const auto reading = reading_.find(fetched->id);
-    if (TableId::kind_of(fetched->id) == IdKind::kLateWrite && reading != reading_.end()) {
-      // It is merged as if it had been sent, and then the changes that waited for it.
-      step.entries.assign(changes_met_.begin(), changes_met_.end());
-      step.entries.emplace_back(reading->second.key, ghost.met);
-    }
-  } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
-    step.key = cluster_.key_index(fetch->key);
-  } else if (const auto* look = std::get_if<Look>(&message)) {
-    step.key = cluster_.key_index(look->keys.front().key);
-    looked_at_[{from, look->id}] = keys_of(look->keys);
-  } else if (const auto* looked = std::get_if<LookReply>(&message)) {
-    step.id = looked->id;
-    if (auto place = reading_.find(looked->id); place != reading_.end()) {
-      for (const auto& [key, met] : ghost.entries) {
-        place->second.others.emplace_back(key, met);
-      }
-    }
-  } else if (const auto* written = std::get_if<LookedWrite>(&message)) {
-    for (const auto& [key, met] : ghost.entries) {
-      Knowledge& all = changes_met_[key];
-      all = written->follows.empty() ? all : join(all, met);
-    }
-  } else if (std::holds_alternative<Proposal>(message)) {
-    for (const auto& [key, met] : ghost.entries) {
-      proposed_met_[key] = join(proposed_met_[key], met);
-    }
-  } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
-    step.write = ghost.write;
-    step.key = cluster_.key_index(pass_on->operation->key);
-    passed_in_[{from, pass_on->id}] = PassedIn{step.key, step.write};
-  } else if (const auto* answer = std::get_if<PassOnReply>(&message)) {
-    step.id = answer->id;
-    step.write = write_of(answer->id);
-    step.is_answer = answer->status == PassOnStatus::kDone;  // else it may be run here now
-    step.answer = ghost.met;
-  }
-  begin(step);
-  range_ghosts_ = step.entries.empty() ? ghost.entries : step.entries;
-  shard_.receive(from, message, node_.now());
-  range_ghosts_.clear();
-  end();
-}
-
 void ShardHost::loaded(StoreToken token, uint32_t place) {
   auto waiting = loading_.find(token);
   if (waiting == loading_.end()) {
@@ -367,6 +312,7 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
       cause.met = join(cause.met, met);
     }
   }
+  cause.met = join(cause.met, caught_up_by(token, index));
   cause.shown_before = shown(index, is_hint);
   const ActorId actor =
       is_hint ? shard_.hints().actor(key) : shard_.copies().at(key.partition).actor;

@@ -119,6 +119,7 @@ class ShardHost final : public ShardPorts {
   uint32_t place_of(const KeyRef& key) const;
   Knowledge read_by_step(uint32_t key) const;
   Knowledge answer_met(uint32_t key) const;
+  Knowledge caught_up_by(StoreToken token, uint32_t key);
   Ghost ghost_of(NodeId to, const Message& message);
   KeysMet note_proposal(const Proposal& proposal);
   uint32_t write_of(uint64_t id);
@@ -145,6 +146,7 @@ class ShardHost final : public ShardPorts {
   std::unordered_map<ClientToken, uint32_t> asked_;            // by client's request: the write
   std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;  // by asker and its op
   std::unordered_map<uint32_t, uint32_t> first_dot_;           // by SET
+  std::unordered_map<uint64_t, Knowledge> snapshots_met_;      // by the id of the catch-up
   std::unordered_map<uint32_t, Knowledge> changes_met_;   // by key: what came with changes of it
   std::unordered_map<uint32_t, Knowledge> proposed_met_;  // the same, with proposals
   KeysMet range_ghosts_;                                  // of the reply being taken in

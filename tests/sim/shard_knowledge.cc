@@ -48,7 +48,8 @@ std::vector<uint32_t> ShardHost::keys_of(std::span<const LookedKey> keys) const 
 /// a peer's end, hints that several may wait for) are taken to know all that is being read of the
 /// key.
 Knowledge ShardHost::read_by_step(uint32_t key) const {
-  if (step_.id != 0 && TableId::kind_of(step_.id) != IdKind::kHintRead) {
+  if (const IdKind kind = TableId::kind_of(step_.id);
+      step_.id != 0 && kind != IdKind::kHintRead && kind != IdKind::kCatchUp) {
     auto place = reading_.find(step_.id);
     return place == reading_.end() ? nullptr : met_of(place->second, key);
   }
@@ -147,6 +148,79 @@ ShardHost::KeysMet ShardHost::note_proposal(const Proposal& proposal) {
   return all;
 }
 
+void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost) {
+  Step step;
+  step.brought = ghost.met;
+  if (const auto* ack = std::get_if<ReplicateAck>(&message)) {
+    step.id = ack->id;
+  } else if (const auto* fetched = std::get_if<FetchReply>(&message)) {
+    step.id = fetched->id;
+    if (auto place = reading_.find(fetched->id); place != reading_.end() && fetched->has_record) {
+      place->second.met = join(place->second.met, ghost.met);
+    }
+    step.brought = nullptr;
+    const auto reading = reading_.find(fetched->id);
+    if (TableId::kind_of(fetched->id) == IdKind::kLateWrite && reading != reading_.end()) {
+      // It is merged as if it had been sent, and then the changes that waited for it.
+      step.entries.assign(changes_met_.begin(), changes_met_.end());
+      step.entries.emplace_back(reading->second.key, ghost.met);
+    }
+  } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
+    step.key = cluster_.key_index(fetch->key);
+  } else if (const auto* look = std::get_if<Look>(&message)) {
+    step.key = cluster_.key_index(look->keys.front().key);
+    looked_at_[{from, look->id}] = keys_of(look->keys);
+  } else if (const auto* looked = std::get_if<LookReply>(&message)) {
+    step.id = looked->id;
+    if (auto place = reading_.find(looked->id); place != reading_.end()) {
+      for (const auto& [key, met] : ghost.entries) {
+        place->second.others.emplace_back(key, met);
+      }
+    }
+  } else if (const auto* written = std::get_if<LookedWrite>(&message)) {
+    for (const auto& [key, met] : ghost.entries) {
+      Knowledge& all = changes_met_[key];
+      all = written->follows.empty() ? all : join(all, met);
+    }
+  } else if (const auto* asked = std::get_if<DifferenceFetch>(&message)) {
+    step.key = cluster_.key_index(asked->key);
+  } else if (const auto* page = std::get_if<DifferenceReply>(&message)) {
+    step.id = page->id;
+    step.brought = nullptr;
+    snapshots_met_[page->id] =
+        join(snapshots_met_[page->id], page->page == 0 ? ghost.met : nullptr);
+  } else if (std::holds_alternative<Proposal>(message)) {
+    for (const auto& [key, met] : ghost.entries) {
+      proposed_met_[key] = join(proposed_met_[key], met);
+    }
+  } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
+    step.write = ghost.write;
+    step.key = cluster_.key_index(pass_on->operation->key);
+    passed_in_[{from, pass_on->id}] = PassedIn{step.key, step.write};
+  } else if (const auto* answer = std::get_if<PassOnReply>(&message)) {
+    step.id = answer->id;
+    step.write = write_of(answer->id);
+    step.is_answer = answer->status == PassOnStatus::kDone;  // else it may be run here now
+    step.answer = ghost.met;
+  }
+  begin(step);
+  range_ghosts_ = step.entries.empty() ? ghost.entries : step.entries;
+  shard_.receive(from, message, node_.now());
+  range_ghosts_.clear();
+  end();
+}
+
+/// What a catch-up stores was met by the snapshot that its first page told of. Then come the
+/// changes that waited for it.
+Knowledge ShardHost::caught_up_by(StoreToken token, uint32_t key) {
+  if (TableId::kind_of(token) == IdKind::kCatchUp) {
+    return snapshots_met_[token];
+  }
+  const bool has_waited = TableId::kind_of(token) == IdKind::kLookedWrite &&
+                          TableId::kind_of(step_.id) == IdKind::kCatchUp;
+  return has_waited ? changes_met_[key] : nullptr;
+}
+
 Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
   Ghost ghost;
   if (const auto* replicate = std::get_if<Replicate>(&message)) {
@@ -199,7 +273,8 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
     if (auto place = passed_in_.find({to, answer->id}); place != passed_in_.end()) {
       ghost.met = answer_met(place->second.key);
     }
-  } else if (std::holds_alternative<FetchReply>(message)) {
+  } else if (std::holds_alternative<FetchReply>(message) ||
+             std::holds_alternative<DifferenceReply>(message)) {
     ghost.met = step_.key == kNone ? nullptr : held(step_.key);
   } else if (const auto* range = std::get_if<FetchRangeReply>(&message)) {
     for (const RangeEntry& entry : range->entries) {

@@ -34,7 +34,7 @@ TEST(Elements, ARemovalTakesOnlyWhatItSaw) {
   Copy b(2);
   a.set({"f", "old"});
   exchange(a, b);
-  b.write(kTypeHash, What::kRemove, {"f"});
+  b.write(kTypeHash, What::kRemove, {"f"}, 0, kNowMs + 1);
   a.set({"f", "new"});
   exchange(a, b);
   EXPECT_EQ(b.shown(), "f=new");
@@ -77,6 +77,13 @@ TEST(Elements, AnEndTakesWhatWasWrittenUpToIt) {
   exchange(a, b);
   EXPECT_EQ(a.shown(kNowMs + 99), "f=1 g=1 h=1");
   EXPECT_EQ(a.shown(kNowMs + 100), "h=1");
+}
+
+TEST(Elements, ThoseOfAFastClockDieWithTheEnd) {
+  Copy a(1);
+  a.set({"f", "1"}, kNowMs + 500);
+  a.simple(Modification::kExpire, kNowMs + 100);
+  EXPECT_EQ(a.shown(kNowMs + 600), "");
 }
 
 TEST(Elements, WhatDiedWithAnEndStaysDead) {

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <atomic>
+#include <cstring>
+#include <new>
+#include <utility>
+
+#include "replication/causal/state.h"
+
+namespace kindred {
+
+/// An element that a collection and its snapshots share. It never changes. Any thread.
+///
+/// With a short value it lies in that value's block, just before the bytes: so there is one
+/// allocation, and whoever looks at it waits for memory once.
+class SharedElement : public Sibling {
+ public:
+  /// A copy that owns its value. It goes with the last release(), so somebody has to hold() it.
+  static const Sibling* make(const Sibling& sibling) {
+    const std::string_view bytes = sibling.value.bytes();
+    if (!lies_with_value(sibling)) {
+      return new SharedElement(sibling, Value::copied(bytes));
+    }
+    constexpr size_t kPadding = -sizeof(ByteBlock) % alignof(SharedElement);
+    auto block =
+        ByteBlock::make(static_cast<uint32_t>(kPadding + sizeof(SharedElement) + bytes.size()));
+    char* const place = block->data() + kPadding;
+    char* const value = place + sizeof(SharedElement);
+    bytes.copy(value, bytes.size());
+    return new (place)
+        SharedElement(sibling, Value::shared(std::move(block), {value, bytes.size()}));
+  }
+
+  /// Both only of what make() gave.
+  static void hold(const Sibling* element) {
+    static_cast<const SharedElement*>(element)->holders_.fetch_add(1, std::memory_order_relaxed);
+  }
+  static void release(const Sibling* element) {
+    const auto* shared = static_cast<const SharedElement*>(element);
+    if (shared->holders_.fetch_sub(1, std::memory_order_acq_rel) != 1) {
+      return;
+    }
+    if (!lies_with_value(*shared)) {
+      delete shared;
+      return;
+    }
+    const Value block = std::move(const_cast<SharedElement*>(shared)->value);
+    shared->~SharedElement();
+  }
+
+ private:
+  SharedElement(const Sibling& of, Value own)
+      : Sibling{of.dot, of.expire_at_ms, std::move(own), of.type, of.is_register} {}
+  static bool lies_with_value(const Sibling& sibling) {
+    return sibling.value.size() < kLargeValueBytes / 2;
+  }
+
+  mutable std::atomic<uint32_t> holders_{0};
+};
+
+}  // namespace kindred
