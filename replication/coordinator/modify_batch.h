@@ -77,11 +77,12 @@ struct ModifyBatch {
   std::shared_ptr<ComputedAside> aside;  // its first request, on a large string
   uint32_t aside_tries = 0;
   bool is_lengthy = false;   // a transaction that was too much work for the loop
+  bool is_bulk = false;      // as many elements as one may have; more may wait
   bool is_released = false;  // its keys are the next batches'
 
   void reset() {
     aside_tries = 0;
-    is_released = is_lengthy = false;
+    is_released = is_lengthy = is_bulk = false;
     phase = Phase::kLooking;
     keys.clear();
     requests.clear();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/types/element_request.h"
 
 namespace kindred {
 
@@ -14,6 +15,13 @@ namespace {
 constexpr size_t kWrittenInTurnMax = size_t{4} << 20;
 
 constexpr size_t kRequestsMax = 1024;  // of one batch
+/// Of its requests on elements; others wait while these are computed. The last request may go over.
+constexpr size_t kArgumentsMax = 4096;
+
+size_t element_arguments(const CoordinatedOp& request) {
+  const auto write = element_write_of(request.operation);
+  return write ? write->arguments : 0;
+}
 
 /// Whether it may share a batch with others of its key, whose quorum is then its own.
 bool may_share(const CoordinatedOp& request) {
@@ -237,14 +245,17 @@ void ModifyBatches::start(CoordinatedOp& first, Now now) {
   take(batch, first);
   if (may_share(first)) {
     const auto& waiting = queues_.at(first.modified.front()).waiting;
-    while (!waiting.empty() && batch.requests.size() < kRequestsMax) {
+    size_t arguments = waiting.empty() ? 0 : element_arguments(first);
+    while (!waiting.empty() && batch.requests.size() < kRequestsMax && arguments < kArgumentsMax) {
       CoordinatedOp* next = parts_.requests.find(waiting.front());
       if (next == nullptr || !may_share(*next) || wants_loan(*next) != wants_loan(first) ||
           next->key.ref().key != first.key.ref().key) {
         break;
       }
       take(batch, *next);
+      arguments += element_arguments(*next);
     }
+    batch.is_bulk = arguments >= kArgumentsMax;
   }
   deadlines_.add(batch.id, batch.deadline_us);
   look(batch, 0, now);

@@ -17,6 +17,10 @@ constexpr size_t kSettlingMax = 16'384;  // batches; beyond, hints are kept at o
 /// Tells each request what came of it.
 void ModifyBatches::answer(Batch& batch, Now now) {
   const bool was_written = batch.phase != Batch::Phase::kLooking;
+  if (batch.is_bulk) {
+    // The line may be longer than a request's time. It moves, so nobody in it gives up.
+    core_.large.note_moved(batch.keys.front().key.hash());
+  }
   std::vector<Outcome> outcomes = std::exchange(batch.outcomes, {});
   const boost::container::small_vector<uint64_t, 4> requests = batch.requests;
   batch.phase = was_written ? Batch::Phase::kSettling : batch.phase;
