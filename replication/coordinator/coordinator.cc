@@ -305,6 +305,17 @@ void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_
   requests_.fail(op, code, needed, seen, now);
 }
 
+void Coordinator::on_long_load(Now now) {
+  batches_.on_long_load(now);
+  for (const uint64_t id : requests_.ids_by_arrival()) {
+    CoordinatedOp* op = requests_.find(id);
+    if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
+        op->read.phase == ReadState::Phase::kLoading && op->home == 0 && core_.gives_way(op->key.ref())) {
+      placing_.leave(*op, now);
+    }
+  }
+}
+
 void Coordinator::on_peer_down(NodeId peer, Now now) {
   using Stage = CoordinatedOp::Stage;
   batches_.on_peer_down(peer, now);

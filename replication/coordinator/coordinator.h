@@ -39,6 +39,8 @@ class Coordinator : private RequestRunner {
   ModifyBatches& batches() { return batches_; }
   void on_peer_up(Now now) { cut_writes_.queues().place_again(now); }
   void on_peer_down(NodeId peer, Now now);
+  /// Requests that wait for it go elsewhere, where this node ShardCore::gives_way().
+  void on_long_load(Now now);
   /// Owners changed: what waits for replicas begins again, under the new epoch's rules.
   void on_new_cluster(Now now);
   /// Keys may be of other partitions than before. Comes before on_new_cluster().

@@ -60,6 +60,7 @@ class ModifyBatches {
   /// Comes after the requests know their new epoch.
   void on_new_cluster(Now now);
   void on_new_partitions();
+  void on_long_load(Now now);
   void tick(Now now);
   bool idle() const { return table_.size() == 0 && reserved_until_us_.empty(); }
   /// The first request of the batch, null where it has ended.
@@ -107,6 +108,7 @@ class ModifyBatches {
   bool ask_next(Batch& batch, std::span<const NodeId> owners);
   void ask(Batch& batch, NodeId node, LoanPart loan = LoanPart::kNone);
   bool take_in(Batch& batch, Batch::Asked& asked, const LookReply& reply, Now now);
+  bool gives_way(const Batch& batch) const;
   void on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now);
   Verdict judge_look(const Batch& batch) const;
   void go_on_looking(Batch& batch, Now now);

@@ -58,6 +58,7 @@ void ModifyBatches::read_keys(const Batch& batch, Requests* requests, std::span<
                                ? 0
                                : add_requests(*requests, batch.is_transaction, i, &excerpt);
     if (const Beside beside = fitting > 0 ? excerpt.beside() : Beside(); beside.count > 0) {
+      excerpt.prefetch();
       before[i].beside = beside;
       states[i] = excerpt.state();
       *requests = requests->first(fitting);

@@ -43,7 +43,7 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
     release(batch, now);
     return table_.free(batch);
   }
-  if (!core_.serves(batch.partition())) {
+  if (!core_.serves(batch.partition()) || gives_way(batch)) {
     return leave(batch, now);
   }
   if (batch.lender != 0 &&
@@ -425,6 +425,19 @@ void ModifyBatches::go_on_looking(Batch& batch, Now now) {
         }
         compute(*loaded, held, later);
       });
+}
+
+bool ModifyBatches::gives_way(const Batch& batch) const {
+  return std::ranges::any_of(batch.keys, [this](const Batch::Key& one) { return core_.gives_way(one.key.ref()); });
+}
+
+void ModifyBatches::on_long_load(Now now) {
+  for (const uint64_t id : table_.ids()) {
+    if (Batch* batch = table_.find(id);
+        batch != nullptr && batch->phase == Batch::Phase::kLooking && gives_way(*batch)) {
+      leave(*batch, now);
+    }
+  }
 }
 
 /// This copy can't be read, or serves no more. Nothing is written yet: another owner may go on.

@@ -49,7 +49,7 @@ bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
   if (cannot_keep(op) || has_tried(op, core_.self)) {
     return false;
   }
-  if (core_.yields && op.kind != OpKind::kReadLocal &&
+  if ((core_.yields || core_.gives_way(op.key.ref())) && op.kind != OpKind::kReadLocal &&
       (op.origin.passed_on() || next_candidate(op) != 0)) {
     return false;
   }

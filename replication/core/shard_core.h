@@ -169,6 +169,7 @@ class ShardCore {
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
   LargeKeys mirrors;  // of other nodes' collections, for scripts here (CatchUps::mirror())
+  std::vector<uint64_t> long_loads;  // hashes of huge collections that the engine is reading
   ToldStamps told_stamps{config.told_keys_max};
   GuardedKeys guarded;
   SilentPeers silent;
@@ -315,6 +316,12 @@ class ShardCore {
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
   Collection* keep_if_large(const KeyRef& key, const State& state);
+  /// Whether this node, as the first owner, leaves a key to the others while it loads it. They don't
+  /// do the same, so that somebody runs a request where all have to load.
+  bool gives_way(const KeyRef& key) const {
+    return !long_loads.empty() && owners(key.partition).front() == self &&
+           owners_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;
+  }
   /// Forgets large collections beyond their bounds, and has another thread free huge ones.
   void trim_large_keys();
   /// Stores `after` as `hint`, in place of what `before` counts. `record`: its encoding; empty

@@ -196,6 +196,8 @@ class Shard {
   size_t operations_in_flight() const {
     return coordinator_.in_flight() + replica_.in_flight() + look_replica_.in_flight();
   }
+  /// The engine has begun to read a huge collection, or has ended that.
+  void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
   /// What a load found, where another thread has made a collection of it. It is kept in memory
   /// unless a flush made some of it dead. False: all of it is, so its head will do for loaded().
   [[nodiscard]] bool keep_large(const KeyRef& key, const LargeKeys::Shared& collection);

@@ -8,6 +8,14 @@
 
 namespace kindred {
 
+void Shard::set_long_load(uint64_t key_hash, bool is_under_way, Now now) {
+  std::erase(core_.long_loads, key_hash);
+  if (is_under_way) {
+    core_.long_loads.push_back(key_hash);
+    coordinator_.on_long_load(now);
+  }
+}
+
 bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
   const Stamp dead_up_to = core_.dead().up_to(key);
   if (core_.large_keys.find(key) == nullptr && collection->by_dot().at(0)->dot.stamp > dead_up_to) {

@@ -296,8 +296,7 @@ bool Collection::prune(std::span<const ActorId> in_use) {
 Collection::Joined Collection::join(const State& change) {
   Joined joined;
   for (const Dot& dot : change.context.dots()) {
-    const Sibling* known = find(dot);
-    if (known != nullptr && change.find(dot) == nullptr) {
+    if (const Sibling* known = change.find(dot) == nullptr ? find(dot) : nullptr; known != nullptr) {
       remove(known);
       joined.removed.push_back(dot);
     }

@@ -446,6 +446,12 @@ std::vector<const Sibling*> Excerpt::chosen() const {
   return elements;
 }
 
+void Excerpt::prefetch() const {
+  for (const Sibling* element : named_) {
+    all_.by_dot().prefetch(element->dot.stamp);
+  }
+}
+
 State Excerpt::state() const {
   std::vector<const Sibling*> siblings = chosen();
   siblings.insert(siblings.end(), all_.ends().begin(), all_.ends().end());

@@ -31,6 +31,8 @@ class Excerpt {
   /// What all of a program's actions need of one of its keys.
   [[nodiscard]] bool add(const TransactionProgram& program, size_t key);
 
+  /// A write of it follows: begins to bring near what that will change.
+  void prefetch() const;
   /// With the collection's context, floor and ends. Values are shared.
   [[nodiscard]] State state() const;
   [[nodiscard]] Beside beside() const;

@@ -117,6 +117,13 @@ class RankedElements {
       visit_key_in(root_, key, visit);
     }
   }
+  /// Begins to bring the leaf of that key near, and does not wait for it.
+  void prefetch(uint64_t key) const {
+    for (const Subtree* tree = &root_; tree->count > Leaf::kItemsMax && key <= tree->last.key;) {
+      tree = &*std::ranges::find_if(items<Branch>(*tree), [key](const Subtree& child) { return child.last.key >= key; });
+      bring_near(*tree);
+    }
+  }
   /// Null where there is none.
   const Sibling* last() const { return root_.last.element; }
 

@@ -134,6 +134,7 @@ void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
   large_work_.begin(LargeWork::kAnybody, key_hash, elements * kBytesLikeAnElement,
                     outlet_.now().mono_us, key_hash);
   outlet_.key_moves(key_hash);
+  shard_.set_long_load(key_hash, elements != 0, outlet_.now());
 }
 
 void ShardDriver::run_aside(Aside&& work) {

@@ -239,6 +239,19 @@ TEST_F(LargeCollection, AnIdleCopyAsksForTheTickThatBoundsItsMemory) {
   EXPECT_FALSE(node_.shard().needs_tick());
 }
 
+TEST_F(LargeCollection, OtherOwnersServeItWhileTheFirstLoadsIt) {
+  node_.ports.load_status = LoadStatus::kPending;
+  std::string bytes;
+  node_.submit(put("new", &bytes));
+  node_.submit(count_members());
+  node_.shard().set_long_load(Node::key("k").hash, true, node_.now);
+  node_.submit(count_members());
+  EXPECT_EQ(node_.ports.take<PassOn>().size(), 3U);
+  node_.shard().set_long_load(Node::key("k").hash, false, node_.now);
+  node_.submit(count_members());
+  EXPECT_TRUE(node_.ports.take<PassOn>().empty());
+}
+
 TEST_F(LargeCollection, AStoreThatFailsIsNotSeen) {
   node_.ports.store_status = StoreStatus::kPending;
   write_sent("new");
