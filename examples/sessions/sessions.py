@@ -1,10 +1,9 @@
-"""A store of login sessions by plain SET, GETEX and DEL, as it would be written for Redis.
+"""A store of login sessions with a hash for each, as it would be written for Redis.
 
     python3 sessions.py --nodes 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
 """
 
 import argparse
-import json
 import secrets
 import sys
 
@@ -24,20 +23,24 @@ class Sessions:
     def create(self, user):
         """A token nobody else has."""
         token = secrets.token_urlsafe(16)
-        data = json.dumps({"user": user, "basket": []})
-        if not self._client.set(self._key(token), data, ex=self._ttl_s, nx=True):
-            raise RuntimeError("a token was drawn twice")
+        key = self._key(token)
+        self._client.pipeline().hset(key, "user", user).expire(key, self._ttl_s).execute()
         return token
 
     def load(self, token):
-        """The session, its time renewed; None when it has ended."""
-        data = self._client.getex(self._key(token), ex=self._ttl_s)
-        return None if data is None else json.loads(data)
+        """The session's fields, its time renewed; None when it has ended."""
+        key = self._key(token)
+        fields, _ = self._client.pipeline().hgetall(key).expire(key, self._ttl_s).execute()
+        return fields if "user" in fields else None
 
-    def save(self, token, session):
-        """False when the session ended meanwhile."""
-        return bool(self._client.set(self._key(token), json.dumps(session), ex=self._ttl_s,
-                                     xx=True))
+    def save(self, token, **fields):
+        """Writes these fields, never "user", and leaves the others. False when the session has ended."""
+        key = self._key(token)
+        transaction = self._client.pipeline().hset(key, mapping=fields).expire(key, self._ttl_s)
+        *_, is_alive = transaction.hexists(key, "user").execute()
+        if not is_alive:
+            self.end(token)
+        return is_alive
 
     def end(self, token):
         return self._client.delete(self._key(token)) == 1
@@ -53,11 +56,10 @@ def main():
     parser.add_argument("--nodes", default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")
     nodes = [address(text) for text in parser.parse_args().nodes.split(",")]
     # A web server behind each node; a user's requests may reach any of them.
-    servers = [Sessions(redis.Redis(host, port)) for host, port in nodes]
+    servers = [Sessions(redis.Redis(host, port, decode_responses=True)) for host, port in nodes]
     token = servers[0].create("ada")
-    session = servers[-1].load(token)
-    session["basket"].append("apples")
-    servers[-1].save(token, session)
+    servers[0].save(token, theme="dark")
+    servers[-1].save(token, basket="apples")
     print(f"as every server sees it: {[server.load(token) for server in servers]}")
     servers[0].end(token)
     print(f"after the end: {[server.load(token) for server in servers]}")

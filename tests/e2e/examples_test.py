@@ -53,7 +53,8 @@ class ExamplesTest(unittest.TestCase):
             output = sessions.stdout.read()
         self.assertEqual(sessions.returncode, 0, output)
         self.assertIn("after the end: [None, None, None]", output)
-        self.assertEqual(output.count("'user': 'ada', 'basket': ['apples']"), 3)
+        for field in ("'user': 'ada'", "'theme': 'dark'", "'basket': 'apples'"):
+            self.assertEqual(output.count(field), 3, output)
 
     def test_leaderboard_and_its_limit(self):
         with self.start("leaderboard/leaderboard.py") as board:
@@ -67,13 +68,15 @@ class ExamplesTest(unittest.TestCase):
         sys.path.insert(0, str(ROOT / "examples" / "sessions"))
         self.addCleanup(sys.path.pop, 0)
         from sessions import Sessions
-        client = redis.Redis(port=self.cluster.ports[0])
+        client = redis.Redis(port=self.cluster.ports[0], decode_responses=True)
         sessions = Sessions(client, ttl_s=60)
         token = sessions.create("grace")
         self.assertIn(client.ttl(f"session:{token}"), range(50, 61))
+        self.assertTrue(sessions.save(token, theme="dark"))
+        self.assertEqual(client.hgetall(f"session:{token}"), {"user": "grace", "theme": "dark"})
         client.pexpire(f"session:{token}", 1)
         # Not by loading it, which would renew it.
         wait_until(lambda: not client.exists(f"session:{token}"), 5, "the session has ended")
         self.assertIsNone(sessions.load(token))
-        self.assertFalse(sessions.save(token, {}))
+        self.assertFalse(sessions.save(token, theme="light"))
         self.assertFalse(sessions.end(token))
