@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Attacks on a cluster's ports: tests/attacks/run.py [--connections 2000] [--seconds 60]
 
 First strangers on the client port, against clients that have logged in; then random, replayed and forged

@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Faults under load, with real processes: tests/chaos/run.py [--minutes 5] [--picture FILE.svg].
 
 Five nodes, 40 clients at a steady rate; nodes are killed, hung, cut off (both ways and one way),

@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Sends the same random commands to a node and to Debian's redis-server, and compares the replies.
 
     tests/differential/run.py [--commands 1000000] [--seed 1] [--resp 2] [--scripted] [--functions] [--large]

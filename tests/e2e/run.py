@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Runs the end-to-end tests: tests/e2e/run.py [PATTERN ...]. Closes with 'N passed, N failed'."""
 
 import pathlib

@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Redis's own tests against one node: tests/redis_suite/run.py CHECKOUT [UNIT ...]
 
 CHECKOUT is a source tree of Redis 7.0.15, which is not kept here; it need not be built. Prints for each
