@@ -5,6 +5,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import HUGE, LARGE, SMALL, KnownCollections
 from harness.wait import wait_until
 
 NODES = 3
@@ -90,12 +91,14 @@ class AntiEntropyTest(unittest.TestCase):
     def partition_count(self):
         return len(redis.Redis(port=self.cluster.ports[0]).execute_command("RING", "OWNERS"))
 
-    def write_while_it_is_down(self, absent, present, keys):
+    def write_while_it_is_down(self, absent, present, keys, collections=None):
         """Writes that the node misses, and nobody keeps for it."""
         absent.kill()
         wait_until(lambda: all(self.sees(node, NODES - 1) for node in present), 30,
                    "the others take it for down")
         self.write(present[0], b"new", keys)
+        if collections:
+            collections.change(present[0])
         absent.start()
         absent.wait_ready()
         self.cluster.settle()
@@ -104,8 +107,11 @@ class AntiEntropyTest(unittest.TestCase):
         self.start(interval_ms=500)
         *present, absent = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]
-        self.write_while_it_is_down(absent, present, keys)
+        collections = KnownCollections(absent)
+        collections.wait_for_copies(self.cluster.nodes)
+        self.write_while_it_is_down(absent, present, keys, collections)
         wait_until(lambda: self.count_held(absent, b"new", keys) == KEYS, 60, "all is there")
+        collections.wait_for_copies([absent])
         self.assertGreaterEqual(sum(self.repaired()), KEYS)
         self.assert_nothing_else_repaired()
         self.assert_quiet(cycles=2)
@@ -210,6 +216,9 @@ class AntiEntropyTest(unittest.TestCase):
         *present, wiped = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]
         self.write(present[0], b"v", keys)
+        collections = KnownCollections(present[0], (SMALL, LARGE, HUGE))
+        collections.change(present[1])
+        collections.wait_for_copies(present)
         wiped.kill()
         shutil.rmtree(wiped.data)
         wiped.data.mkdir()
@@ -219,8 +228,10 @@ class AntiEntropyTest(unittest.TestCase):
         wait_until(lambda: redis_cli(wiped.port, "RING", "TRANSFERS") == "", 60,
                    "all its copies are whole")
         self.assertEqual(self.count_held(wiped, b"v", keys), KEYS)
+        self.assertEqual(collections.held_by(wiped), collections.keys)
         self.assert_nothing_else_repaired()
         self.assert_quiet(cycles=2)
+        collections.assert_read_through(wiped)
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import HUGE, LARGE, SMALL, KnownCollections
 from harness.wait import wait_until
 
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000}
@@ -51,6 +52,8 @@ class BackupTest(unittest.TestCase):
         client_of(nodes[1]).execute_command("DPUT", "siblings", "", "two")
         client_of(nodes[0]).rpush("long", *before)
         client_of(nodes[0]).lpop("long")
+        collections = KnownCollections(nodes[0], (SMALL, LARGE, HUGE))
+        collections.change(nodes[1])
         client_of(nodes[0]).function_load(FUNCTION)
         flushed = client_of(nodes[0]).script_load("return 6")
         client_of(nodes[1]).script_flush()
@@ -61,6 +64,7 @@ class BackupTest(unittest.TestCase):
         self.assertEqual([row["result"] for row in rows], ["complete"] * 3)
         after = {f"k{number}": b"after" for number in range(0, KEYS, 2)}
         write(client_of(nodes[0]), after)
+        client_of(nodes[0]).hset(f"hash:{HUGE}", "after", "the backup")
         self.assertIn("already", self.backup(nodes[2], "first")[0]["result"])
         places = {row["node"]: row["directory"] for row in rows}
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
@@ -80,9 +84,11 @@ class BackupTest(unittest.TestCase):
                 self.assertEqual(client_of(node).lrange("long", 0, -1), [key.encode() for key in before][1:])
                 wait_until(lambda at=node: client_of(at).function_list() != [], 10, "functions")
                 wait_until(lambda at=node: client_of(at).script_exists(sha, flushed) == [True, False], 10, "scripts")
+            collections.assert_read_through(nodes[restart])
             if restart == 0:
                 write(client_of(nodes[0]), {"k0": b"since"})
                 before["k0"] = b"since"
+                collections.change(nodes[2])
                 self.assertEqual(self.cluster.stop(), [0, 0, 0])
 
     def test_a_node_restored_from_before_a_keyspace_had_its_own_n(self):

@@ -9,6 +9,7 @@ import unittest
 import redis
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk, SmallDisk, may_mount
+from harness.known_collections import KnownCollections
 from harness.wait import wait_until
 
 GROUP = {"storage-engine": "rocksdb", "durability": "group", "anti-entropy-interval-ms": 500,
@@ -403,6 +404,8 @@ class DamageTest(DisksTest):
     def test_bytes_flipped_in_the_files_of_a_stopped_node(self):
         nodes = self.make(3, {"storage-engine-setting": ("write-buffer-bytes", "262144")})
         self.cluster.start()
+        collections = KnownCollections(nodes[0])
+        collections.change(nodes[0])
         wanted = {f"k{number}": random.randbytes(200) for number in range(self.KEYS)}
         self.assertEqual(set(in_batches(nodes[0], [("SET", *item) for item in wanted.items()])),
                          {True})
@@ -415,6 +418,8 @@ class DamageTest(DisksTest):
         self.check_healed(victim, wanted)
         self.damage_and_restart(
             victim, lambda: self.data_files(victim, "*.sst", "*.log", "MANIFEST-*"), flips=20)
+        collections.wait_for_copies([victim])
+        collections.assert_read_through(victim)
         self.check_healed(victim, wanted)
 
     def test_a_damaged_log_is_not_taken_for_its_end(self):
@@ -460,6 +465,23 @@ class DamageTest(DisksTest):
             node.start()
         self.wait_equal(victim, wanted, 60)
         wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copy is whole")
+
+    def test_collections_with_a_damaged_element_are_set_aside_and_come_back(self):
+        *others, victim = self.make(3, {"storage-engine": "lmdb"})
+        self.cluster.start()
+        collections = KnownCollections(victim)
+        collections.change(victim)
+        collections.wait_for_copies(self.cluster.nodes)
+        self.assertEqual(victim.stop(), 0)
+        data = victim.data / "data-lmdb" / "data.mdb"
+        data.write_bytes(data.read_bytes().replace(b"old:4", b"rot:4"))
+        self.cluster.start()
+        wait_until(lambda: info(victim, "integrity")["quarantined_records"] >= len(collections.keys), 60,
+                   "the damage is found")
+        collections.wait_for_copies([victim])
+        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copies are whole")
+        others[0].kill()
+        collections.assert_read_through(victim)
 
     def check_healed(self, victim, wanted):
         for node in self.cluster.nodes:

@@ -4,6 +4,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import SMALL, KnownCollections
 from harness.wait import wait_until
 
 NODES = 5
@@ -47,6 +48,11 @@ class HandoffTest(unittest.TestCase):
         replies = self.in_batches(node, [("DGET", key, "LOCAL") for key in keys])
         return [None if isinstance(reply, redis.ResponseError) else reply[1] for reply in replies]
 
+    def owners_of(self, key):
+        rows = redis.Redis(port=self.cluster.ports[0]).execute_command("RING", "PREFLIST", key)
+        rows = [dict(zip(row[::2], row[1::2])) for row in rows]
+        return {row[b"node"].decode() for row in rows if row[b"role"] == b"primary"}
+
     def ring_hints(self, node):
         """How many hints the node keeps for whom."""
         rows = redis.Redis(port=node.port).execute_command("RING", "HINTS")
@@ -61,9 +67,15 @@ class HandoffTest(unittest.TestCase):
 
     def test_all_that_was_written_meanwhile_is_brought_to_the_node(self):
         *others, absent = self.cluster.nodes
+        changed = [KnownCollections(absent, prefix=f"changed:{number}:") for number in range(3)]
+        for collections in changed:
+            collections.wait_for_copies(self.cluster.nodes, 3)
         absent.kill()
         wait_until(lambda: all(self.sees(node, NODES - 1) for node in others), 30,
                    "all others take it for down")
+        for collections, node in zip(changed, others):
+            collections.change(node)
+        made = [KnownCollections(others[0], prefix=f"made:{number}:") for number in range(3)]
         keys = [f"key:{number}" for number in range(KEYS)]
         share = KEYS // len(others)
         for number, node in enumerate(others):
@@ -92,15 +104,22 @@ class HandoffTest(unittest.TestCase):
         self.assertGreater(len(held), KEYS_AT_A_NODE_MIN)
         missing = [key for key, value in held.items() if value != [("of " + key).encode()]]
         self.assertEqual(missing, [])
+        for collections in changed + made:
+            owned = [key for key in collections.keys if absent.name in self.owners_of(key)]
+            self.assertLessEqual({key for key in owned if key.endswith(f":{SMALL}")}, set(collections.held_by(absent)))
+        # Changes of large collections leave no hints (docs/design/large-collections.md).
+        redis_cli(absent.port, "RING", "REPAIR")
+        for collections in changed + made:
+            collections.wait_for_copies(self.cluster.nodes, 3)
+            collections.assert_read_through(absent)
+        for group in (changed, made):
+            self.assertTrue(any(collections.held_by(absent) for collections in group))
         for node in self.cluster.nodes:
             self.assert_conserved(node)
 
     def test_a_key_whose_owners_are_all_down_is_written_and_read_and_comes_home(self):
         key = "wanted"
-        reply = redis.Redis(port=self.cluster.ports[0]).execute_command("DEXPLAIN", key)
-        fields = dict(zip(reply[::2], reply[1::2]))
-        listed = [dict(zip(entry[::2], entry[1::2])) for entry in fields[b"preference_list"]]
-        names = {entry[b"node"].decode() for entry in listed if entry[b"role"] == b"primary"}
+        names = self.owners_of(key)
         owners = [node for node in self.cluster.nodes if node.name in names]
         others = [node for node in self.cluster.nodes if node.name not in names]
         self.assertEqual(len(owners), 3)

@@ -7,6 +7,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import KnownCollections
 from harness.wait import wait_until
 
 MEMORY = {"storage-engine": "memory"}
@@ -123,6 +124,7 @@ class CopiesTest(unittest.TestCase):
         with Cluster(5, MEMORY) as cluster:
             nodes = [client(node) for node in cluster.nodes]
             patterns = {"one": 1, "two": 2, "all": 5}
+            collections = {pattern: KnownCollections(cluster.nodes[0], prefix=f"{pattern}:") for pattern in patterns}
             for pattern in [*patterns, "usual"]:
                 for number in range(50):
                     nodes[number % 5].set(f"{pattern}:{number}", number)
@@ -133,6 +135,8 @@ class CopiesTest(unittest.TestCase):
                 nodes[1].set(f"{pattern}:meanwhile", "written")
             for pattern, copies in patterns.items():
                 self.wait_settled(cluster, nodes[0], f"{pattern}:1", copies)
+                collections[pattern].wait_for_copies(cluster.nodes, copies)
+                collections[pattern].assert_read_through(cluster.nodes[2])
             for pattern, copies in {**patterns, "usual": 3}.items():
                 for number in range(50):
                     key = f"{pattern}:{number}"
@@ -140,8 +144,9 @@ class CopiesTest(unittest.TestCase):
                     self.assertEqual(copies_of(nodes[2], key), copies)
                 if pattern != "usual":
                     self.assertEqual(nodes[3].get(f"{pattern}:meanwhile"), "written")
-            self.assertEqual(nodes[0].dbsize(), 4 * 50 + 3)
-            self.assertEqual(len(set(nodes[4].scan_iter(count=17))), 4 * 50 + 3)
+            count = 4 * 50 + 3 + sum(len(each.keys) for each in collections.values())
+            self.assertEqual(nodes[0].dbsize(), count)
+            self.assertEqual(len(set(nodes[4].scan_iter(count=17))), count)
             slot = nodes[0].execute_command("CLUSTER", "KEYSLOT", "one:7")
             holder = cluster.nodes[[node.name for node in cluster.nodes].index(
                 owners_of(nodes[0], "one:7")[0])]
@@ -164,6 +169,8 @@ class CopiesTest(unittest.TestCase):
             self.assertEqual(nodes[0].execute_command("KEYSPACE", "DEL", "two:*", "all:*"), 2)
             for pattern in ("two", "all"):
                 self.wait_settled(cluster, nodes[1], f"{pattern}:1", 3)
+                collections[pattern].wait_for_copies(cluster.nodes, 3)
+                collections[pattern].assert_read_through(cluster.nodes[4])
                 for number in range(50):
                     key = f"{pattern}:{number}"
                     self.assertEqual(nodes[number % 4].get(key), str(number))

@@ -4,6 +4,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import KnownCollections
 from harness.wait import wait_until
 
 NODES = 3
@@ -74,20 +75,31 @@ class ReapingTest(unittest.TestCase):
     def test_a_node_that_is_away_holds_rounds_up_and_brings_nothing_back(self):
         self.in_one_go([("SET", f"key:{n}", "v") for n in range(KEYS)])
         *others, absent = self.cluster.nodes
+        deleted, changed = KnownCollections(absent, prefix="deleted:"), KnownCollections(absent)
+        for collections in (deleted, changed):
+            collections.wait_for_copies(self.cluster.nodes)
         absent.kill()
         wait_until(lambda: all(self.sees(node, NODES - 1) for node in others), 30,
                    "the others take it for down")
         self.in_one_go([("DEL", f"key:{n}") for n in range(KEYS)])
+        self.client.delete(*deleted.keys)
+        changed.change(others[0])
         wait_until(lambda: self.held_up_by(others) == {absent.name}, 30, "rounds wait for it")
         self.assertEqual([versions(node)["reaped_keys"] for node in others], ["0", "0"])
-        self.assertEqual([versions(node)["tombstones"] for node in others], [str(KEYS)] * 2)
+        self.assertEqual([versions(node)["tombstones"] for node in others], [str(KEYS + len(deleted.keys))] * 2)
 
         absent.start()
         absent.wait_ready()
         wait_until(lambda: self.count("tombstones") == [0] * NODES, 30, "all tombstones went")
         wait_until(lambda: self.count("reap_waiting_partitions") == [0] * NODES, 30, "nobody waits")
-        self.assertEqual(self.client.dbsize(), 0)
+        self.assertEqual(self.client.dbsize(), len(changed.keys))
         self.assertEqual(set(self.in_one_go([("GET", f"key:{n}") for n in range(KEYS)])), {None})
+        changed.assert_read_through(absent)
+        # No element of their first life shows in the second.
+        self.assertEqual(self.client.exists(*deleted.keys), 0)
+        for key in deleted.keys:
+            self.client.hset(key, "only", "this")
+            self.assertEqual(redis_cli(absent.port, "HGETALL", key), "only\nthis")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import HUGE, LARGE, SMALL, KnownCollections
 from harness.wait import wait_until
 
 NODES = 3
@@ -206,12 +207,14 @@ class GrowAndShrinkTest(unittest.TestCase):
         self.assertLessEqual(max(held) - min(held), 1)
 
     def test_one_three_five_three_under_load(self):
+        collections = KnownCollections(self.nodes[0])
         loads = [Load(self.nodes[0].port)]
         loads[0].start()
         try:
             for members in (3, 5):
                 self.grow_to(members)
                 self.assert_shares_are_even()
+                collections.change(self.nodes[-1])
                 if members == 3:
                     loads += [Load(node.port) for node in self.nodes[1:3]]
                     for load in loads[1:]:
@@ -221,6 +224,8 @@ class GrowAndShrinkTest(unittest.TestCase):
         finally:
             for load in loads:
                 load.finish()
+        collections.wait_for_copies(self.nodes)
+        collections.assert_read_through(self.nodes[-1])
         for load in loads:
             self.assertIsNone(load.error)
             self.assertEqual(load.refused, [], "nothing failed, so nothing is refused")
@@ -229,6 +234,19 @@ class GrowAndShrinkTest(unittest.TestCase):
                 client = self.client(node)
                 for key, value in load.acknowledged.items():
                     self.assertEqual(client.get(key), value, f"{key} at {node.name}")
+
+    def test_collections_go_to_who_joins_and_outlive_who_leaves(self):
+        """The founder leaves, and so does an owner of the largest key: all copies at the end have moved."""
+        collections = KnownCollections(self.nodes[0], (SMALL, LARGE, HUGE))
+        self.grow_to(5)
+        collections.wait_for_copies(self.nodes, 3)
+        collections.change(self.nodes[-1])
+        founder, *joined = self.nodes
+        self.nodes = [*sorted(joined, key=lambda node: f"hash:{HUGE}" in collections.held_by(node)), founder]
+        self.shrink_to(3)
+        for node in self.nodes:
+            self.assertEqual(collections.held_by(node), collections.keys, node.name)
+        collections.assert_read_through(self.nodes[0])
 
     def test_changes_are_staged_looked_at_and_committed_together(self):
         first = self.client(self.nodes[0])

@@ -1,0 +1,79 @@
+"""Hashes and sets of each size that is stored in a way of its own, and what they are to hold."""
+
+import redis
+from harness.wait import wait_until
+
+SMALL = 5  # one record
+LARGE = 3000  # records of their own
+HUGE = 70_000  # from 65,536 elements on, a key takes other ways between disks and nodes
+BATCH = 5000
+
+
+def _client(node):
+    return redis.Redis(port=node.port, decode_responses=True, socket_timeout=60)
+
+
+class KnownCollections:
+    """A hash and a set of each size, written through `node`; from HUGE on a hash alone, to save time."""
+
+    def __init__(self, node, sizes=(SMALL, LARGE), prefix=""):
+        self._hashes = {f"{prefix}hash:{size}": size for size in sizes}
+        sets = {f"{prefix}set:{size}": size for size in sizes if size < HUGE}
+        self.keys = [*self._hashes, *sets]
+        self._elements = {key: {} for key in self.keys}  # a member's value is empty, as DGET shows it
+        self._changes = 0
+        for key, size in {**self._hashes, **sets}.items():
+            for begin in range(0, size, BATCH):
+                self._add(_client(node), key, [f"old:{number}" for number in range(begin, min(size, begin + BATCH))])
+
+    def change(self, node):
+        """In each key one element is added, one written again and one removed."""
+        client = _client(node)
+        self._changes += 1
+        for key in self.keys:
+            self._add(client, key, ["old:0", f"new:{self._changes}"])
+            name = f"old:{self._changes}"
+            (client.hdel if key in self._hashes else client.srem)(key, name)
+            self._elements[key].pop(name, None)
+
+    def assert_read_through(self, node):
+        """All elements, by reads that may repair."""
+        client = _client(node)
+        for key, wanted in self._elements.items():
+            found = client.hgetall(key) if key in self._hashes else dict.fromkeys(client.smembers(key), "")
+            if found != wanted:
+                wrong = sorted(found.items() ^ wanted.items())
+                raise AssertionError(f"{key} at {node.name} differs in {len(wrong)} elements: {wrong[:5]}")
+
+    def held_by(self, node):
+        """The keys whose copy at that node has the right count and the last change. Repairs nothing."""
+        client = _client(node)
+        return [key for key in self.keys if self._is_held(client, key)]
+
+    def wait_for_copies(self, nodes, copies=None):
+        """Until so many of those nodes hold each key; by default all of them."""
+        copies = copies or len(nodes)
+        clients = [_client(node) for node in nodes]
+        for key in self.keys:
+            wait_until(lambda: sum(self._is_held(client, key) for client in clients) == copies, 60,
+                       f"{copies} of {[node.name for node in nodes]} hold {key}")
+
+    def _add(self, client, key, names):
+        elements = {name: f"{name} {self._changes}" if key in self._hashes else "" for name in names}
+        if key in self._hashes:
+            client.hset(key, mapping=elements)
+        else:
+            client.sadd(key, *names)
+        self._elements[key].update(elements)
+
+    def _is_held(self, client, key):
+        def local(*words):
+            return client.execute_command("DGET", key, "LOCAL", *words)[1]
+
+        wanted = self._elements[key]
+        try:
+            return local() == [str(len(wanted))] and all(
+                local("FIELD", name) == ([wanted[name]] if name in wanted else [])
+                for name in {"old:0", f"old:{self._changes}", f"new:{self._changes}"})
+        except redis.ResponseError:  # it has no copy
+            return False
