@@ -35,6 +35,7 @@ class UpgradeTest(unittest.TestCase):
             node.use_program(self.before)
         self.cluster.start()
         self.away = {}
+        self.has_collections = False
         self.writers = [Writer(number, self.cluster.nodes, self.away, REQUESTS_A_SECOND, self.is_excused)
                         for number in range(WRITERS)]
         for writer in self.writers:
@@ -80,6 +81,22 @@ class UpgradeTest(unittest.TestCase):
             for words in (["SELECT", 1], ["FLUSHDB"], ["SWAPDB", 0, 1], ["KEYSPACE", "SET", "*", "TOGETHER", 0]):
                 with self.assertRaisesRegex(redis.ResponseError, "upgrade all nodes"):
                     newer[0].execute_command(*words)
+            self.assert_collections_harm_nobody(clients)
+
+    def assert_collections_harm_nobody(self, clients):
+        """While versions are mixed each node refuses them, keeps nothing of them and goes on."""
+        many = [word for number in range(MANY) for word in (f"field:{number}", number)]
+        for client, node in zip(clients, self.cluster.nodes):
+            why = "unknown command" if node.program == self.before else "once all members run this version"
+            for words in (["HSET", "mixed", "field", 1], ["HSET", "mixed", *many], ["SADD", "mixed", "a"]):
+                with self.assertRaisesRegex(redis.ResponseError, why):
+                    client.execute_command(*words)
+        for client, node in zip(clients, self.cluster.nodes):
+            self.assertEqual(client.exists("mixed"), 0, node.name)
+            self.assertTrue(client.set("mixed", node.name))
+            self.assertEqual(client.getdel("mixed"), node.name.encode())
+            if not self.has_collections:  # who goes back sets large ones aside, and fetches them again
+                self.assertEqual(client.info("integrity")["quarantined_records"], 0, node.name)
 
     def assert_no_failures(self, when):
         failures = [failure for writer in self.writers for failure in writer.failures]
@@ -96,6 +113,7 @@ class UpgradeTest(unittest.TestCase):
 
     def write_collections(self):
         """The version before may not know them: its nodes carry them, and are not harmed."""
+        self.has_collections = True
         client = redis.Redis(port=self.cluster.ports[0], socket_timeout=10)
         for number in range(COLLECTIONS):
             client.hset(f"hash:{number}", mapping={"field": number, "other": "x"})
