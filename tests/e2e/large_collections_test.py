@@ -2,17 +2,40 @@
 
 import subprocess
 import threading
+import time
 import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.known_collections import KnownCollections
+from harness.side_by_side import SideBySide
 from harness.wait import wait_until
 
 LENGTH = 5000
 HEALED_WITHIN_S = 60
+VERY_LONG = 100_000
+FILL = """
+for n = tonumber(ARGV[1]), tonumber(ARGV[2]) do
+  redis.call('RPUSH', KEYS[1], n)
+  redis.call('ZADD', KEYS[2], n, n)
+  redis.call('XADD', KEYS[3], n .. '-0', 'n', n)
+end"""
+# Leaves the keys as long as they were.
+WORK = """
+local list, sorted, stream = unpack(KEYS)
+local replies = {}
+for n = tonumber(ARGV[1]), tonumber(ARGV[2]) do
+  replies[#replies + 1] = {
+    redis.call('RPUSH', list, n), redis.call('LPOP', list), redis.call('LRANGE', list, -2, -1),
+    redis.call('LINDEX', list, 1), redis.call('ZADD', sorted, n, n), redis.call('ZPOPMIN', sorted),
+    redis.call('ZRANK', sorted, n), redis.call('ZRANGEBYSCORE', sorted, 0, n, 'LIMIT', 0, 2),
+    redis.call('XADD', stream, 'MAXLEN', redis.call('XLEN', stream), n .. '-0', 'n', n),
+    redis.call('XRANGE', stream, '-', '+', 'COUNT', 1), redis.call('XREVRANGE', stream, '+', '-', 'COUNT', 1)}
+end
+return replies"""
 
 
-class LargeCollectionsTest(unittest.TestCase):
+class CollectionsCase(unittest.TestCase):
     def start(self, size, directives=None):
         cluster = Cluster(size, {"request-timeout-ms": 5000, **(directives or {})})
         self.addCleanup(cluster.destroy)
@@ -23,6 +46,8 @@ class LargeCollectionsTest(unittest.TestCase):
     def client(node):
         return redis.Redis(port=node.port, decode_responses=True, socket_timeout=20)
 
+
+class LargeCollectionsTest(CollectionsCase):
     def wait_until_equal(self, cluster, key):
         wait_until(lambda: "agree\n1" in redis_cli(cluster.ports[0], "DEXPLAIN", key), HEALED_WITHIN_S,
                    f"all copies of {key} are equal")
@@ -166,6 +191,89 @@ class LargeCollectionsTest(unittest.TestCase):
                 self.assertEqual(client.zrange("board", 0, 0), ["field 10"])
                 self.assertEqual(client.exists("gone"), 0)
                 self.assertEqual(client.dbsize(), 2)
+
+
+class VeryLongTest(CollectionsCase):
+    """What is done to a few of 100,000 elements costs by the few."""
+
+    KEY = f"hash:{VERY_LONG}"
+    CATCH_UP_BYTES_MAX = 100_000  # the key has some 2 MB
+    PEER_BYTES_MAX = 500_000  # with gossip and trees
+    SLOWER_MAX = 10  # the keys are 1,000 times as long
+
+    def test_a_node_that_missed_changes_fetches_only_those(self):
+        cluster = self.start(3, {"hint-store-max": 0, "anti-entropy-interval-ms": 0, "ring-partitions": 16})
+        row = self.client(cluster.nodes[0]).execute_command("RING", "PREFLIST", self.KEY)[-1]
+        *present, absent = sorted(cluster.nodes, key=lambda node: node.name in row)
+        known = KnownCollections(present[0], [VERY_LONG])
+        known.wait_for_copies(cluster.nodes)
+        ways = {"the next write": lambda: known.change(present[0]),
+                "repair": lambda: self.client(absent).execute_command("RING", "REPAIR"),
+                "anti-entropy": lambda: [self.client(node).config_set("anti-entropy-interval-ms", 500)
+                                         for node in cluster.nodes]}
+        for way, begin in ways.items():
+            with self.subTest(way=way):
+                self.assertEqual(absent.stop(), 0)
+                for node in present:
+                    cluster.wait_for_members(node, 2)
+                for _ in range(20):
+                    known.change(present[0])
+                cluster.start()
+                self.assertEqual(known.held_by(absent), [])
+                begin()
+                known.wait_for_copies([absent])
+                self.assert_caught_up_cheaply(self.client(absent))
+        present[0].kill()
+        known.assert_read_through(absent)
+
+    def assert_caught_up_cheaply(self, client):
+        wait_until(lambda: client.info("replication")["catch_ups"] > 0, 10, "the catch-up is counted")
+        figures = client.info("everything")
+        peer_bytes = figures["peer_input_bytes"] + figures["peer_output_bytes"]
+        print(f"caught up by {figures['catch_up_bytes']} of {peer_bytes} bytes since the start")
+        self.assertIn(figures["catch_up_bytes"], range(1, self.CATCH_UP_BYTES_MAX))
+        self.assertLess(peer_bytes, self.PEER_BYTES_MAX)
+
+    def test_scan_finds_the_key_after_a_restart(self):
+        cluster = self.start(3)
+        KnownCollections(cluster.nodes[0], [VERY_LONG]).wait_for_copies(cluster.nodes)
+        self.assertEqual(cluster.stop(), [0, 0, 0])
+        cluster.start()
+        for client in map(self.client, cluster.nodes):
+            for kind, keys in ((None, [self.KEY]), ("hash", [self.KEY]), ("set", [])):
+                self.assertEqual(list(client.scan_iter(count=1000, _type=kind)), keys)
+            self.assertEqual(client.dbsize(), 1)
+
+    def test_an_idle_node_frees_what_was_deleted(self):
+        node, = self.start(1, {"storage-engine": "memory"}).nodes
+        client = self.client(node)
+        empty = client.info("memory")["used_memory"]
+        KnownCollections(node, [VERY_LONG])
+        taken = client.info("memory")["used_memory"] - empty
+        self.assertGreater(taken, 20 * VERY_LONG)
+        self.assertEqual(client.delete(self.KEY), 1)
+        wait_until(lambda: client.info("memory")["used_memory"] - empty < taken / 4, 30,
+                   f"most of {taken} bytes are free")
+
+    def test_a_script_takes_as_long_as_on_short_keys(self):
+        with SideBySide(Cluster(3, {"request-timeout-ms": 10000})) as servers:
+            short_s, long_s = (self.best_script_time_s(servers, length) for length in (100, VERY_LONG))
+        print(f"{short_s:.3f} s on short keys, {long_s:.3f} s on long ones")
+        self.assertLess(long_s, self.SLOWER_MAX * short_s)
+
+    def best_script_time_s(self, servers, length):
+        keys = [f"{{{length}}}:{kind}" for kind in ("list", "sorted", "stream")]
+
+        def run(script, after, count):
+            began = time.monotonic()
+            ours, theirs = servers.ask(["EVAL", script, len(keys), *keys, after + 1, after + count])
+            self.assertEqual(ours, theirs)
+            self.assertFalse(ours.startswith(b"-"), ours)
+            return time.monotonic() - began
+
+        for after in range(0, length, 1000):
+            run(FILL, after, min(length, 1000))
+        return min(run(WORK, after, 100) for after in range(length, length + 500, 100))
 
 
 if __name__ == "__main__":
