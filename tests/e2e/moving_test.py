@@ -17,7 +17,8 @@ from harness.wait import wait_for_time, wait_until
 
 PROGRAM = os.environ.get("KINDRED_TRANSFER") or str(ROOT / "build" / "release" / "kindred-transfer")
 ENCODINGS = ("hash-max-listpack-entries", "zset-max-listpack-entries", "set-max-intset-entries")
-ELEMENTS_MAX = 1 << 20
+MANY = (1 << 20) + 1
+BULK_BYTES_MAX = 32 << 20
 
 
 def client_of(port):
@@ -268,12 +269,14 @@ class MovingTest(unittest.TestCase):
         self.assertEqual(self.node.dbsize(), 700)
 
     def test_what_is_too_large_is_named_and_the_rest_moved(self):
-        self.redis.sadd("large\n", *range(ELEMENTS_MAX + 1))
-        self.redis.sadd("most", *range(ELEMENTS_MAX))
+        self.node.config_set("proto-max-bulk-len", BULK_BYTES_MAX)
+        self.redis.set("large\n", random.randbytes(BULK_BYTES_MAX + 1))
+        self.redis.eval("for n = 1, ARGV[1] do redis.call('SADD', KEYS[1], n) end", 1, "many", MANY)
         code, _, said = self.transfer("import", self.saved_file(), f"127.0.0.1:{self.port}")
         self.assertEqual(code, 1)
-        self.assertIn(r"failed: large\x0a: ERR the key would have more than 1048576 elements", said)
-        self.assertEqual(self.node.scard("most"), ELEMENTS_MAX)
+        self.assertIn(r"failed: large\x0a: longer than the target takes (proto-max-bulk-len)", said)
+        self.assertEqual(self.node.scard("many"), MANY)
+        self.assertEqual(self.node.dbsize(), 1)
 
     def test_a_damaged_file_is_told_before_anything_is_moved(self):
         fill(self.redis, 700)
