@@ -96,6 +96,16 @@ class QueuesTest(ProgramCase):
         self.start_behind_proxy("{bull}")
         self.assert_ends_well(self.start_app("bullmq_jobs.js", "backlog", "{bull}"))
 
+    def test_bullmq_with_a_backlog_of_50000_beside_a_producer(self):
+        self.need_npm()
+        self.start_behind_proxy("{bull}")
+        program = self.start_app("bullmq_jobs.js", "crowded", "{bull}")
+        with self.logs_on_timeout(program):
+            for count in range(5000, 50001, 5000):  # a script for each job: minutes in all
+                program.wait_for_log(f"for {count} jobs", TIMEOUT_S)
+        self.assert_ends_well(program)
+        print(program.log(), end="", flush=True)
+
     def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
         self.need_npm()
         self.start_behind_proxy("{bull}")

@@ -1,4 +1,4 @@
-// BullMQ: bullmq_jobs.js work | produce | later | backlog PREFIX
+// BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded PREFIX
 const assert = require("node:assert/strict");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { rounds, run, until } = require("./rounds");
@@ -51,6 +51,32 @@ const roles = {
     for (let i = 0; i < 3; i++) new Worker("backlog", work, options).on("error", tell);
     await until(async () => (await queue.getCompletedCount()) === 1100);
     assert.equal(done.length, 1100);
+  },
+
+  // A worker takes the oldest of very many jobs, while more are added.
+  async crowded(options) {
+    const [WAITING, WORKED_OFF, BULK] = [50000, 3000, 500];
+    const queue = new Queue("crowded", options);
+    let queued = 0;
+    console.time("filled");
+    while (queued < WAITING) {
+      await queue.addBulk(Array.from({ length: BULK }, () => ({ name: "plain", data: { number: queued++ } })));
+      if (queued % 5000 === 0) console.timeLog("filled", `for ${queued} jobs`);
+    }
+    console.time("worked off");
+    const done = [];
+    const worker = new Worker("crowded", async (job) => void done.push(job.data.number), options);
+    const errors = [];
+    worker.on("error", (error) => errors.push(error.message));
+    while (done.length < WORKED_OFF && errors.length === 0) await queue.add("plain", { number: queued++ });
+    await worker.close();
+    console.timeEnd("worked off");
+    console.log(`${done.length} jobs done while ${queued - WAITING} were queued`);
+    assert.deepEqual(errors, []);
+    assert.deepEqual(done, [...done.keys()], "each once, the oldest first");
+    assert.ok(queued - WAITING >= WORKED_OFF / 10, "the producer gets its turns");
+    assert.equal(await queue.getCompletedCount(), done.length);
+    assert.equal(await queue.getJobCountByTypes("waiting", "active"), queued - done.length);
   },
 
   async later(options) {
