@@ -190,6 +190,7 @@
   X(higher_type_shows, "of two types in one key the wrong one shows")                              \
   X(elements_refused_in_a_cut, "HSET, SADD, HDEL and SREM need W owners")                          \
   X(voter_answers_unstored, "a voter answers before its word is stored")                           \
+  X(hinted_change_covers_all, "a change goes to a fallback under its key's full context")          \
   X(woken_clients_race, "of clients that are woken at once the quickest is served first")          \
   X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")         \
   X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                     \

@@ -162,9 +162,10 @@ struct WriteState {
   Outcome outcome;            // what to tell once the write is through
 
   // Where this node stands in for a primary.
-  HintMark home_before;  // of its hint, before the write
-  Value home_record;     // what was stored there: the hint may be delivered meanwhile
-  Round home_clean = 0;  // what that is clean for
+  HintMark home_before;    // of its hint, before the write
+  Value home_record;       // what was stored there: the hint may be delivered meanwhile
+  Round home_clean = 0;    // what that is clean for
+  bool is_change = false;  // this node is an owner, and these two are of the change that it hints
 
   boost::container::small_vector<HintPlace, 1> hints;
   boost::container::small_vector<NodeId, 1> unhinted;  // primaries whose hint waits for a load
@@ -291,6 +292,7 @@ struct CoordinatedOp {
     }
     if (write.home_record.size() != 0) [[unlikely]] {
       write.home_record = Value{};
+      write.is_change = false;
     }
     open_register.unlink();
     turn.reset();

@@ -7,6 +7,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/types/element_request.h"
 #include "replication/types/elements.h"
+#include "replication/types/excerpt.h"
 #include "replication/types/list_commands.h"
 #include "replication/types/mutation.h"
 #include "replication/types/resolution.h"
@@ -126,6 +127,9 @@ void CutWrites::start(CoordinatedOp& op, Now now) {
 void CutWrites::write_over_read(CoordinatedOp& op, Now now) {
   op.stage = CoordinatedOp::Stage::kWriting;
   op.write.phase = WriteState::Phase::kLoading;
+  if (apply_to_lone(op, now)) {
+    return;
+  }
   State held;
   parts_.own.load(op, &held, now,
                   [this](CoordinatedOp& loaded, LoadStatus status, const State& state, Now later) {
@@ -141,7 +145,6 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
     parts_.requests.renew(op);
     return parts_.reads.begin(op, now);  // rounds went on since the quorum was read
   }
-  WriteState& write = op.write;
   const LiveMark before = live_mark(local);
   State state = merge(local, op.read.merged);
   state.round = op.home == 0 ? 0 : std::min(local.round, op.read.clean);
@@ -151,32 +154,85 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   Mutation mutation;
   if (is_collection(state, now.cluster_ms) ||
       op.operation.modification == Modification::kElements) {
-    Workspace workspace(state, seen.shown(), now.cluster_ms,
-                        keyspace == nullptr ? 0 : keyspace->ttl_ms, Sight::kPart);
-    Outcome outcome =
-        workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
-    if (op.turn != nullptr && outcome.code == OutcomeCode::kOk) {
-      run_sharers(op, state, workspace);
-    }
-    mutation = workspace.result();
-    mutation.outcome = std::move(outcome);
+    mutation = compute(op, state,
+                       Workspace(state, seen.shown(), now.cluster_ms,
+                                 keyspace == nullptr ? 0 : keyspace->ttl_ms, Sight::kPart));
   } else {
     mutation = mutate(op.operation, state, seen.shown(), now.cluster_ms, MutationLimits{});
   }
+  if (give_dot(op, std::move(mutation), state, now)) {
+    parts_.writes.store(op, before, state, now);
+  }
+}
+
+/// The same at the cost of what it changes. False where that can't be, and nothing was done.
+bool CutWrites::apply_to_lone(CoordinatedOp& op, Now now) {
+  Collection* held = parts_.own.lone_collection(op);
+  if (held == nullptr || op.read.clean < parts_.own.admitted(op) || !held->takes(op.read.merged)) {
+    return false;
+  }
+  Collection all = *held;
+  merge_into(&all, op.read.merged);
+  if (all.has_ended(now.cluster_ms) || all.count() == 0) {
+    return false;
+  }
+  State part = Excerpt(all).state();
+  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
+  Mutation mutation = compute(
+      op, part,
+      Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms, Sight::kPart));
+  const bool stays =
+      mutation.effect == Mutation::Effect::kElements && !mutation.elements.drops_beside;
+  std::vector<Dot> read = std::move(mutation.elements.read_beside);
+  std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
+  if (!give_dot(op, std::move(mutation), part, now)) {
+    return true;
+  }
+  if (!stays) {
+    parts_.writes.store(op, live_mark(*held), part, now);
+    return true;
+  }
+  const Dot dot = op.write.dot;
+  const State change = change_of(all_dots({}, std::move(read)), part, dot);
+  all.join(change);
+  all.raise(dot.actor, dot.stamp);
+  parts_.writes.store_change(op, *held, std::move(all),
+                             KINDRED_BUG(hinted_change_covers_all) ? part : change, now);
+  return true;
+}
+
+Mutation CutWrites::compute(CoordinatedOp& op, const State& state, Workspace workspace) {
+  Outcome outcome =
+      workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
+  if (op.turn != nullptr && outcome.code == OutcomeCode::kOk) {
+    run_sharers(op, state, workspace);
+  }
+  Mutation mutation = workspace.result();
+  mutation.outcome = std::move(outcome);
+  return mutation;
+}
+
+/// Gives the write its dot, and applies it to `state`. False: there is none, and the request has
+/// ended.
+bool CutWrites::give_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now) {
+  WriteState& write = op.write;
+  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
   write.outcome = std::move(mutation.outcome);
   if (mutation.effect == Mutation::Effect::kNothing) {
     const ReadRepair plan = parts_.reads.plan_repair(op);
     Outcome outcome = std::move(write.outcome);
     tell_context_of_field(op.operation, &outcome);
     parts_.requests.end(op, std::move(outcome), now);
-    return parts_.repairs.send(plan, now);
+    parts_.repairs.send(plan, now);
+    return false;
   }
   const Stamp stamps = stamps_of(mutation.elements) + 1;  // one for an end that has to be moved
   const Stamp above =
       std::max({state.highest_stamp(), parts_.own.told_stamp(op), lowest_stamp(mutation.elements)});
   const Stamp stamp = core_.stamp(now, op.key.partition(), state, above + stamps);
   if (stamp == 0 || ~stamp < state.siblings.size()) {  // an expiry takes a stamp a sibling
-    return parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+    parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+    return false;
   }
   static_cast<void>(parts_.own.pass_own_proposal(op, /*may_wait=*/false));
   const ActorId actor = parts_.own.actor_to_write(op);
@@ -206,7 +262,7 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
       apply_put(state, context_of_read(state), write.dot, nullptr);
     }
   }
-  parts_.writes.store(op, before, state, now);
+  return true;
 }
 
 }  // namespace kindred

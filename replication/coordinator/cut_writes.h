@@ -41,7 +41,10 @@ class CutWrites {
   bool may_be_large(CoordinatedOp& op);
   void start(CoordinatedOp& op, Now now);
   void run_sharers(CoordinatedOp& op, const State& state, Workspace& workspace);
+  Mutation compute(CoordinatedOp& op, const State& state, Workspace workspace);
   void apply(CoordinatedOp& op, const State& local, Now now);
+  [[nodiscard]] bool apply_to_lone(CoordinatedOp& op, Now now);
+  [[nodiscard]] bool give_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now);
 
   ShardCore& core_;
   const Parts parts_;

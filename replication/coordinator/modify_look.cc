@@ -339,7 +339,7 @@ void ModifyBatches::on_caught_up(uint64_t id, NodeId node, const CaughtUp& resul
     return;
   }
   const auto asked = std::ranges::find(batch->asked, node, &Batch::Asked::node);
-  const bool counts = result.ok && result.is_whole;
+  const bool counts = result.ok && result.counts;
   if (asked == batch->asked.end() || asked->status != Batch::Asked::Status::kWaiting ||
       (--asked->catch_ups > 0 && counts)) {
     return;
@@ -428,7 +428,8 @@ void ModifyBatches::go_on_looking(Batch& batch, Now now) {
 }
 
 bool ModifyBatches::gives_way(const Batch& batch) const {
-  return std::ranges::any_of(batch.keys, [this](const Batch::Key& one) { return core_.gives_way(one.key.ref()); });
+  return std::ranges::any_of(
+      batch.keys, [this](const Batch::Key& one) { return core_.gives_way(one.key.ref()); });
 }
 
 void ModifyBatches::on_long_load(Now now) {

@@ -35,17 +35,6 @@ bool may_vanish(const ModifyBatch& batch, size_t key, const State& read, bool re
   return !is_on_quorum && !read.never_written() && !KINDRED_BUG(unsure_read_not_written);
 }
 
-/// Ascending, each once.
-std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more) {
-  if (more.empty()) {
-    return ascending;
-  }
-  more.insert(more.end(), ascending.begin(), ascending.end());
-  std::ranges::sort(more);
-  more.erase(std::unique(more.begin(), more.end()), more.end());
-  return more;
-}
-
 }  // namespace
 
 /// Everything is seen: the requests are computed on it, unless a higher dot turned up here.

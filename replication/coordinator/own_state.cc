@@ -59,6 +59,13 @@ LoadStatus OwnState::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
   return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
+[[gnu::noinline]] Collection* OwnState::lone_collection(const CoordinatedOp& op) const {
+  Collection* large = core_.large_keys.find(ref(op));
+  const bool is_alone = core_.written_up(op.key.partition()).empty() && !is_lost(op);
+  return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
+                                                                                          : nullptr;
+}
+
 bool OwnState::is_lost(const CoordinatedOp& op) const {
   return op.home == 0 && !core_.serves(op.key.partition()) &&
          !KINDRED_BUG(filling_copy_coordinates);

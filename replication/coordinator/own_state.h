@@ -49,6 +49,10 @@ class OwnState {
   using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
   void wait(const CoordinatedOp& op, Then then);
 
+  /// The key's collection where this node is its only owner in reach, and it is too large to be
+  /// sent to fallbacks. Else null.
+  Collection* lone_collection(const CoordinatedOp& op) const;
+
   /// The copy stopped being whole while the request waited: a damaged record was found, or the
   /// partition went elsewhere. What it holds may lack acknowledged writes now.
   bool is_lost(const CoordinatedOp& op) const;
@@ -71,7 +75,8 @@ class OwnState {
   }
   /// What to say of the state in messages.
   Rounds rounds(const CoordinatedOp& op) const {
-    return op.home == 0 ? core_.rounds(op.key.partition()) : Rounds{0, op.write.home_clean};
+    return op.home == 0 && !op.write.is_change ? core_.rounds(op.key.partition())
+                                               : Rounds{0, op.write.home_clean};
   }
   /// What states must be clean for to be taken in with it.
   Round admitted(const CoordinatedOp& op) const { return core_.admitted(ref(op)); }

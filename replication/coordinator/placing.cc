@@ -471,9 +471,8 @@ void Placing::end_with_mirror(CoordinatedOp& op, NodeId owner, Outcome&& outcome
                         return;
                       }
                       outcome.snapshot = result.mirror;
-                      result.ok&& result.is_whole
-                          ? requests_.end(*waited, std::move(outcome), later)
-                          : delay(*waited, later);
+                      result.ok&& result.counts ? requests_.end(*waited, std::move(outcome), later)
+                                                : delay(*waited, later);
                     });
 }
 

@@ -324,7 +324,8 @@ void Reads::on_due(Op& op, Now now) {
     asked->status = Asked::Status::kDone;
     asked->digest = read.local_digest;
     read.acks.add(ack_of(*op, *asked));
-  } else if (read.answer != nullptr && is_as_answered(*op)) {
+  } else if (read.answer != nullptr && is_as_answered(*op) &&
+             parts_.own.lone_collection(*op) == nullptr) {
     read.wants_full_states = true;
     return begin_again(*op, now);
   } else {

@@ -75,6 +75,7 @@ class Reads {
   // reads_of_large.cc
   [[nodiscard]] bool begin_on_large(Op& op, Now now);
   [[nodiscard]] bool take_own_large(Op& op, const State& state, Now now);
+  void ask_of_large(Op& op, const Collection& large, Now now);
   bool is_as_answered(const Op& op);
   bool is_written_since(const Op& op, const FetchReply& reply);
   static bool is_ahead_by(ActorId writer, const State& state, const State& held);

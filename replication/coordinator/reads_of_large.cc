@@ -44,6 +44,13 @@ std::optional<Outcome> answer_of(const ShardCore& core, const CoordinatedOp& op,
 /// Of a large collection only the answer is kept, not the state. False where it is none, or a part
 /// of it does not do.
 [[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
+  // A write in a cut gathers the fallbacks' hints here, and merges them with its copy by itself.
+  if (const Collection* lone =
+          op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
+    op.read.merged.clear();
+    ask_of_large(op, *lone, now);
+    return true;
+  }
   const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states;
   const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
   if (large == nullptr || parts_.own.is_lost(op)) {
@@ -53,21 +60,25 @@ std::optional<Outcome> answer_of(const ShardCore& core, const CoordinatedOp& op,
   if (!answer) {
     return false;
   }
+  op.read.answer = std::make_unique<Outcome>(std::move(*answer));
+  ask_of_large(op, *large, now);
+  return true;
+}
+
+void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
   ReadState& read = op.read;
-  read.answer = std::make_unique<Outcome>(std::move(*answer));
   read.clean = core_.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  for (const Sibling* end : large->ends()) {
+  for (const Sibling* end : large.ends()) {
     note_end(op, end->expire_at_ms, now);
   }
   if (read.rule.needed <= 1 && read.rule.primary <= 1) {
     complete(op, now);
   } else {
-    read.local_digest = large->digest();
+    read.local_digest = large.digest();
     ask_others(op, now);
   }
-  return true;
 }
 
 /// `state`: what was loaded, or the head of it. False: all of it is in `op.read.merged` now.
@@ -108,11 +119,19 @@ bool Reads::is_as_answered(const Op& op) {
   return large != nullptr && large->digest() == op.read.local_digest;
 }
 
-/// Whether another copy differs from that only by what this node wrote since: see take_state().
+/// Whether another copy differs from that only by what this node wrote since: see take_state(). Or
+/// a fallback has hinted changes alone, all of which this node knows.
 [[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   State state;
-  return core_.ports.decode(op.key.ref(), reply.record, &state) &&
-         is_ahead_by(parts_.own.actor(op), state, op.read.answer->state);
+  if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
+    return false;
+  }
+  const State& head = op.read.answer->state;
+  return is_ahead_by(parts_.own.actor(op), state, head) ||
+         (parts_.own.lone_collection(op) != nullptr && Collection::is_change(state) &&
+          std::ranges::all_of(state.context.dots(), [&](const Dot& dot) {
+            return dot.actor == parts_.own.actor(op) || head.context.covers(dot);
+          }));
 }
 
 /// Else full states are merged, which takes no room on the disk.
@@ -154,7 +173,7 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
       (parts_.own.is_lost(*op) || (!result.ok && !core_.takes_writes()))) {
     return begin_again(*op, now);
   }
-  if (read.phase != Phase::kAsking || !result.ok || !result.is_whole) {
+  if (read.phase != Phase::kAsking || !result.ok || !result.counts) {
     asked->status = Asked::Status::kFailed;
     return judge(*op, now);
   }

@@ -51,7 +51,7 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
   if (op.write.loads_for_hints || op.write.unhinted.empty()) {
     return;
   }
-  if (op.home != 0) {
+  if (op.home != 0 || op.write.is_change) {
     return send(op, op.write.home_record.bytes(), now);
   }
   State held;

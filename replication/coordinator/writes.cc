@@ -495,6 +495,7 @@ void Writes::send_to_new_owners(Op& op, Now now) {
 /// `is_committed`: under the request's id of now, so the engine's answer to that counts.
 void Writes::load_to_send(Op& op, bool is_committed, Now now) {
   op.write.phase = Phase::kLoadingAgain;
+  op.write.is_change = false;
   State held;
   parts_.own.load(
       op, &held, now,

@@ -38,6 +38,9 @@ class Writes {
   /// Stores `state` here, which has the write `op.write` says, and sends it to the other owners:
   /// they get all of it, never a part. `before`: what was stored.
   void store(CoordinatedOp& op, const LiveMark& before, const State& state, Now now);
+  /// The same of an OwnState::lone_collection(), which becomes `after`. Fallbacks get the change.
+  void store_change(CoordinatedOp& op, Collection& held, Collection after, const State& change,
+                    Now now);
 
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
   void on_stored(uint64_t id, bool ok, Now now);

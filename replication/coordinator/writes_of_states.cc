@@ -40,4 +40,27 @@ void Writes::carry(Op& op, const Operation& operation, const State& state, Now n
   store(op, live_mark(state), merged, now);
 }
 
+void Writes::store_change(Op& op, Collection& held, Collection after, const State& change,
+                          Now now) {
+  WriteState& write = op.write;
+  write.phase = Phase::kSent;
+  const Durability durability = hints_.durability_of(op);
+  const StoreStatus status =
+      core_.commit_collection(op.key.ref(), held, std::move(after), durability, op.id, now);
+  if (status == StoreStatus::kFailed) {
+    return fail(op, core_.storage_error(), 0, 0, now);
+  }
+  op.written = write.is_change = true;
+  write.home_record = core_.encode_to_keep(op.key.ref(), change);
+  write.home_clean = core_.rounds(op.key.partition()).clean;
+  if (status == StoreStatus::kDone) {
+    write.acks.add(parts_.own.ack(op, durability, /*is_empty=*/false));
+  } else {
+    write.waiting.push_back(core_.self);
+    storing_[op.id] = op.key.partition();
+  }
+  send(op, write.home_record.bytes(), now);
+  judge(op, now);
+}
+
 }  // namespace kindred

@@ -80,6 +80,8 @@ struct ShardConfig {
   /// False: large collections that differ are sent in full, as to nodes of the version before.
   bool sends_differences = true;
   DifferenceLimits difference_limits;
+  /// From so many elements on the hints of an owner that is alone are changes, not full states.
+  size_t hinted_changes_min = 4096;
   size_t expiry_bytes_max = size_t{64} << 20;  // of the ExpiryIndex; read once
 };
 
@@ -316,8 +318,8 @@ class ShardCore {
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
   Collection* keep_if_large(const KeyRef& key, const State& state);
-  /// Whether this node, as the first owner, leaves a key to the others while it loads it. They don't
-  /// do the same, so that somebody runs a request where all have to load.
+  /// Whether this node, as the first owner, leaves a key to the others while it loads it. They
+  /// don't do the same, so that somebody runs a request where all have to load.
   bool gives_way(const KeyRef& key) const {
     return !long_loads.empty() && owners(key.partition).front() == self &&
            owners_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;

@@ -334,7 +334,7 @@ void Fill::catch_up(PartitionFill& fill, const KeyRef& key, Now now) {
                     }
                     waited->progress.bytes += result.bytes;
                     waited->failed = waited->failed || !result.ok;
-                    waited->is_source_whole = waited->is_source_whole && result.is_whole;
+                    waited->is_source_whole = waited->is_source_whole && result.counts;
                     if (--waited->stores_waiting == 0) {
                       page_done(origin.partition, *waited, later);
                     }

@@ -194,7 +194,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     return end(run, /*ok=*/false, now);
   }
   run.digest = reply.digest;
-  run.result.is_whole = reply.status == FetchStatus::kOk;
+  run.result.counts = reply.status == FetchStatus::kOk;
   run.result.head.context = page.listed.context;
   run.result.head.floor = page.listed.floor;
   core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());

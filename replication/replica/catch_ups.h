@@ -17,7 +17,7 @@ namespace kindred {
 /// What a catch-up came to.
 struct CaughtUp {
   bool ok = false;        // the copy has stored all that the other held at a moment since it asked
-  bool is_whole = false;  // the other copy was, at that moment
+  bool counts = false;    // the other copy was whole at that moment
   bool has_news = false;  // this copy has changed by it
   bool is_ahead = false;  // and holds something that the other did not
   State head;             // the other's context and floor

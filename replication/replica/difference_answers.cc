@@ -91,10 +91,10 @@ void DifferenceAnswers::load(NodeId from, const DifferenceFetch& message, Now no
 void DifferenceAnswers::answer_first(NodeId from, const DifferenceFetch& message,
                                      const HeldKey& held, Now now) {
   const uint16_t partition = message.key.partition;
-  const bool is_whole = core_.copies.at(partition).state == CopyState::kWhole;
+  const bool counts = core_.copies.at(partition).state == CopyState::kWhole;
   DifferenceReply reply{.id = message.id,
                         .rounds = core_.rounds(partition),
-                        .status = is_whole ? FetchStatus::kOk : FetchStatus::kFilling,
+                        .status = counts ? FetchStatus::kOk : FetchStatus::kFilling,
                         .page = message.page,
                         .digest = held.digest()};
   if (held.large == nullptr) {

@@ -296,7 +296,8 @@ bool Collection::prune(std::span<const ActorId> in_use) {
 Collection::Joined Collection::join(const State& change) {
   Joined joined;
   for (const Dot& dot : change.context.dots()) {
-    if (const Sibling* known = change.find(dot) == nullptr ? find(dot) : nullptr; known != nullptr) {
+    if (const Sibling* known = change.find(dot) == nullptr ? find(dot) : nullptr;
+        known != nullptr) {
       remove(known);
       joined.removed.push_back(dot);
     }
@@ -308,6 +309,16 @@ Collection::Joined Collection::join(const State& change) {
   }
   join_head(change, &joined.removed);
   return joined;
+}
+
+std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more) {
+  if (more.empty()) {
+    return ascending;
+  }
+  more.insert(more.end(), ascending.begin(), ascending.end());
+  std::ranges::sort(more);
+  more.erase(std::unique(more.begin(), more.end()), more.end());
+  return more;
 }
 
 State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot) {

@@ -152,6 +152,9 @@ class Collection {
   RankedElements<TypeOrder> by_place_;
 };
 
+/// Ascending, each once.
+[[nodiscard]] std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more);
+
 /// What a change of a large collection carries to the other copies: what became of the siblings
 /// that were read (their dots, ascending) by a write of that dot, `after` which they are as it
 /// says.

@@ -42,7 +42,8 @@ class Workspace {
             Sight sight = Sight::kQuorum, const Beside& beside = Beside());
   /// On a snapshot of a large collection of which no end has come. Each action costs what it
   /// touches, until one needs all of it. result() is as of a state that has the ends alone.
-  Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms);
+  Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
+            Sight sight = Sight::kQuorum);
   Workspace(Workspace&&) noexcept;
   Workspace& operator=(Workspace&&) noexcept;
   ~Workspace();

@@ -17,9 +17,8 @@ bool differs_on_overlay(const Operation& action) {
 
 }  // namespace
 
-Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms)
-    : Workspace(Excerpt(all).state(), nullptr, time, ttl_ms, Sight::kQuorum,
-                Excerpt(all).beside()) {
+Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms, Sight sight)
+    : Workspace(Excerpt(all).state(), nullptr, time, ttl_ms, sight, Excerpt(all).beside()) {
   overlay_ = std::make_unique<Overlay>(all);
   if (beside_.count == 0) {
     leave_overlay();

@@ -12,7 +12,7 @@ using plugins::Status;
 using plugins::StatusCode;
 using plugins::WriteBatch;
 
-constexpr size_t kAheadBytes = size_t{256} << 10;  // of elements that are written before their head
+constexpr size_t kAheadBytes = size_t{1} << 20;  // of elements that are written before their head
 /// A full record that differs from what is there in more elements begins a new life.
 constexpr size_t kDifferingMax = 32'768;
 /// LMDB looks at all keys together that begin with the same 510 bytes.

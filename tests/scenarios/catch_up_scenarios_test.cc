@@ -196,6 +196,25 @@ TEST_F(CatchUp, ACopyWithoutTheKeyGetsItInPages) {
   EXPECT_LT(longest, kMembers * kMemberBytes / 3);
 }
 
+TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
+  set_reachable(2, false);
+  set_reachable(3, false);
+  world_.bytes = 0;
+  EXPECT_EQ(run(1, on_members(What::kPut, kMembers - 1, 4)), 3);
+  EXPECT_EQ(run(4, on_members(What::kRemove, 10)), 1);
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 2);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  set_reachable(2, true);
+  set_reachable(3, true);
+  set_reachable(1, false);  // what it wrote comes from the fallback
+  world_.pass_ms(2000);
+  EXPECT_EQ(run(2, on_members(What::kCount)), kMembers + 2);
+  set_reachable(1, true);
+  EXPECT_TRUE(world_.repair(1).ok);
+  EXPECT_TRUE(stored(1) == stored(2));
+  EXPECT_TRUE(stored(2).context.dots().empty());
+}
+
 TEST_F(CatchUp, AnotherTypeTakesThePlace) {
   set_reachable(1, false);
   run(2, modify(Modification::kDelete));

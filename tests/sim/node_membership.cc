@@ -247,6 +247,7 @@ void SimNode::install_in_shard(uint8_t shard,
     if (config.large_elements_min < kManyElements && plan.seed % 5 < 3) {
       config.difference_limits = {.ranges_max = 8, .elements_max = 6, .listed_max = 2, .parts = 2};
     }
+    config.hinted_changes_min = config.sends_differences ? 4 + plan.seed % 9 : SIZE_MAX;
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);
     config.id_seed = random();

@@ -12,7 +12,10 @@
 #include "plugins/decorators/fault_engine.h"
 #include "plugins/memory/memory_engine.h"
 #include "protocol/record/record.h"
+#include "replication/types/collection.h"
 #include "replication/types/elements.h"
+#include "server/storage/direct_store.h"
+#include "server/storage/threaded_store.h"
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
@@ -384,6 +387,46 @@ TEST_F(SplitRecordsTest, FreesSpaceWhereThereIsNone) {
   EXPECT_FALSE(records_->put(stored("text"), record, plugins::Durability::kNone).ok());
   put("k", State{});
   EXPECT_TRUE(records_->put(stored("text"), record, plugins::Durability::kNone).ok());
+}
+
+TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
+  const State state = many(kHugeElements);
+  WakeCounter wakes;
+  RecordingClient client;
+  ThreadedStore store(*records_, 1, [&wakes] { wakes.wake(); });
+  store.set_partitions(KeyPartitions(kTestPartitions));
+  const auto all = std::make_shared<Collection>(state);
+  EXPECT_EQ(store.store_collection(key("k"), all, Durability::kLogged, 1), StoreStatus::kPending);
+  all->remove(all->by_dot().last());  // no part of that store
+  store.load(key("k"), 2);
+  wakes.deliver_until(store, client, [&client] { return !client.loads.empty(); });
+  store.stop();
+  ASSERT_NE(client.collection, nullptr);
+  EXPECT_TRUE(client.collection->full_state() == state);
+  const auto is_left_out = [](std::string_view, std::string_view record) {
+    EXPECT_EQ(record, kRecordLeftOut);
+    return true;
+  };
+  EXPECT_TRUE(records_->scan_without_huge("\x01", "\x02", is_left_out).ok());
+}
+
+TEST_F(SplitRecordsTest, ACollectionThatTheStoreKeepsTakesNoRoomInTheEngine) {
+  put("k", many(300));
+  RecordingClient client;
+  DirectStore store(*records_, [] {});
+  store.keep_collections();
+  EXPECT_EQ(store.store_collection(key("k"), std::make_shared<Collection>(many(301)),
+                                   Durability::kMemory, 1),
+            StoreStatus::kDone);
+  store.flush();
+  EXPECT_EQ(element_records(), 0U);
+  store.load(key("k"), 2);
+  store.deliver(client);
+  EXPECT_EQ(std::exchange(client.collection, nullptr)->size(), 301U);
+  EXPECT_EQ(store.store(key("k"), "", Durability::kMemory, 3), StoreStatus::kDone);
+  store.load(key("k"), 4);
+  store.deliver(client);
+  EXPECT_EQ(client.collection, nullptr);
 }
 
 TEST_F(SplitRecordsTest, ALostElementMakesTheRecordDamaged) {

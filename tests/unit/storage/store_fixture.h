@@ -91,6 +91,12 @@ class RecordingClient final : public StoreClient {
     ranges.push_back(range);
   }
 
+  bool loaded_collection(const KeyRef&, const std::shared_ptr<const Collection>& all) override {
+    collection = all;
+    return true;
+  }
+
+  std::shared_ptr<const Collection> collection;
   std::function<void(StoreToken)> on_loaded;
   std::vector<Loss> losses;
   std::vector<StorageTrouble> troubles;
