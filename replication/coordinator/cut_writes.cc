@@ -171,6 +171,9 @@ bool CutWrites::apply_to_lone(CoordinatedOp& op, Now now) {
   if (held == nullptr || op.read.clean < parts_.own.admitted(op) || !held->takes(op.read.merged)) {
     return false;
   }
+  if (op.read.merged.context.dots().size() > held->size()) {
+    return false;  // the full state makes the hints smaller
+  }
   Collection all = *held;
   merge_into(&all, op.read.merged);
   if (all.has_ended(now.cluster_ms) || all.count() == 0) {

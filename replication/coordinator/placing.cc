@@ -283,7 +283,7 @@ void Placing::place_woken(Now now) {
 [[gnu::noinline]] void Placing::place_again(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.home = 0;
-  const bool was_kept = (op.flags & op_flag::kWantAnswer) != 0;
+  const bool was_kept = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
   if (!was_kept && (op.kind == OpKind::kRead || op.kind == OpKind::kExplain)) {
     op.operation = Operation{};
     op.operation.kind = op.kind;
@@ -464,6 +464,7 @@ void Placing::end_with_mirror(CoordinatedOp& op, NodeId owner, Outcome&& outcome
     outcome.snapshot = std::make_shared<const Collection>(*mirror);
     return requests_.end(op, std::move(outcome), now);
   }
+  op.passed_on_us = op.deadline_us;  // the owner has answered, so no other is asked
   catch_ups_.mirror(op.key.ref(), owner, now,
                     [this, id = op.id, outcome](const CaughtUp& result, Now later) mutable {
                       CoordinatedOp* waited = requests_.find(id);

@@ -430,6 +430,11 @@ void Reads::judge(Op& op, Now now) {
 [[gnu::noinline, gnu::flatten]] void Reads::complete(Op& op, Now now) {
   learn_p99(&core_.copies.at(op.key.partition()).read_p99_us,
             static_cast<double>(now.mono_us - op.started_us));
+  if (op.home != 0 && !op.read.merged.never_written() && Collection::is_change(op.read.merged))
+      [[unlikely]] {
+    // Hinted changes tell nothing of the rest of their collection.
+    return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, 0, now);
+  }
   if (op.kind == OpKind::kModify || op.write.covers_read) {
     return parts_.runner.write_over_read(op, now);
   }

@@ -173,6 +173,9 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
       (parts_.own.is_lost(*op) || (!result.ok && !core_.takes_writes()))) {
     return begin_again(*op, now);
   }
+  if (read.phase == Phase::kAsking && !result.ok && result.has_news) {
+    return parts_.placing.leave(*op, now);  // this copy is behind, and can't store what it lacks
+  }
   if (read.phase != Phase::kAsking || !result.ok || !result.counts) {
     asked->status = Asked::Status::kFailed;
     return judge(*op, now);

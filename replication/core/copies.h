@@ -66,8 +66,9 @@ struct Copy {
   Round empties_to = 0;      // not 0: it may show what this round reaped, and is being emptied
   std::vector<std::pair<uint64_t, Digest>> reaped;  // key hash, state; by the last round; sorted
   std::optional<SweepTrack> sweep;                  // while one is to go over the copy or does
-  Stamp told = 0;             // counts as told for each key of the partition (ToldStamps)
-  double read_p99_us = 1000;  // streaming estimate; decides when a read is hedged
+  Stamp told = 0;               // counts as told for each key of the partition (ToldStamps)
+  uint64_t pulls_until_us = 0;  // a long catch-up goes on, which a reap round would make begin anew
+  double read_p99_us = 1000;    // streaming estimate; decides when a read is hedged
 };
 
 /// The copies of one shard, by partition. Partitions of other shards stay kNone.

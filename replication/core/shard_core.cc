@@ -269,7 +269,9 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
 
 void ShardCore::trim_large_keys() {
   for (LargeKeys* keys : {&large_keys, &mirrors}) {
-    keys->keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
+    keys->keep_within(config.large_bytes_max,
+                      keys == &mirrors ? config.large_bytes_max : config.huge_bytes_max,
+                      key_changes);
     if (auto discarded = keys->take_discarded(); !discarded.empty() && large.runs_aside()) {
       const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
       large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});

@@ -124,7 +124,8 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   // No number is voted for twice, so it never stands for two lists.
   const bool is_new = call.round > std::max({mark.clean, mark.round, mark.bar});
   if (!may_vote(from, call.partition, call.epoch, call.document) || call.base != mark.round ||
-      !is_new || core_.awaits_decision(call.partition)) {
+      !is_new || core_.awaits_decision(call.partition) ||
+      now.mono_us < core_.copies.at(call.partition).pulls_until_us) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   take_items(make_task(from, call), now);

@@ -200,6 +200,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());
   if (++run.page > kFewPages) {
     core_.large.note_moved(key.hash);
+    core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
   if (run.kind == Kind::kMirror && reply.type == kTypeString) {
     return end(run, /*ok=*/false, now);

@@ -133,7 +133,7 @@ class CopiesTest(unittest.TestCase):
                 self.assertTrue(nodes[0].execute_command(
                     "KEYSPACE", "SET", f"{pattern}:*", "N", copies, *more))
                 nodes[1].set(f"{pattern}:meanwhile", "written")
-                collections[pattern].change(cluster.nodes[1])
+                collections[pattern].change(cluster.nodes[1], may_be_unknown=copies == 2)
             for pattern, copies in patterns.items():
                 self.wait_settled(cluster, nodes[0], f"{pattern}:1", copies)
                 collections[pattern].wait_for_copies(cluster.nodes, copies)

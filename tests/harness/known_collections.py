@@ -26,15 +26,24 @@ class KnownCollections:
             for begin in range(0, size, BATCH):
                 self._add(_client(node), key, [f"old:{number}" for number in range(begin, min(size, begin + BATCH))])
 
-    def change(self, node):
-        """In each key one element is added, one written again and one removed."""
+    def change(self, node, may_be_unknown=False):
+        """In each key one element is added, one written again and one removed. `may_be_unknown`: a key's change is sent
+        once more where its outcome is, as it may be while the key's N falls to W (docs/keyspaces.md)."""
         client = _client(node)
         self._changes += 1
         for key in self.keys:
-            self._add(client, key, ["old:0", f"new:{self._changes}"])
-            name = f"old:{self._changes}"
-            (client.hdel if key in self._hashes else client.srem)(key, name)
-            self._elements[key].pop(name, None)
+            try:
+                self._change_key(client, key)
+            except redis.ResponseError as error:
+                if not (may_be_unknown and str(error).startswith("NOQUORUM write")):
+                    raise
+                self._change_key(client, key)
+
+    def _change_key(self, client, key):
+        self._add(client, key, ["old:0", f"new:{self._changes}"])
+        name = f"old:{self._changes}"
+        (client.hdel if key in self._hashes else client.srem)(key, name)
+        self._elements[key].pop(name, None)
 
     def assert_read_through(self, node):
         """All elements, by reads that may repair."""

@@ -197,6 +197,11 @@ TEST_F(CatchUp, ACopyWithoutTheKeyGetsItInPages) {
 }
 
 TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
+  ShardConfig sloppy;
+  sloppy.quorum.is_sloppy = true;
+  for (NodeId node = 1; node <= 4; ++node) {
+    shard(node).set_config(sloppy);
+  }
   set_reachable(2, false);
   set_reachable(3, false);
   world_.bytes = 0;
@@ -204,6 +209,12 @@ TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
   EXPECT_EQ(run(4, on_members(What::kRemove, 10)), 1);
   EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 2);
   EXPECT_LT(world_.bytes, kFewBytes);
+  set_reachable(1, false);
+  Operation of_hint = on_members(What::kCount);
+  of_hint.quorum.r = 1;
+  const ClientToken token = submit(4, of_hint);
+  world_.pass_ms(1100);
+  EXPECT_NE(world_.peer(4).outcomes.at(token).code, OutcomeCode::kOk);  // changes are not the key
   set_reachable(2, true);
   set_reachable(3, true);
   set_reachable(1, false);  // what it wrote comes from the fallback

@@ -147,6 +147,7 @@ class ShardHost final : public ShardPorts {
   std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;  // by asker and its op
   std::unordered_map<uint32_t, uint32_t> first_dot_;           // by SET
   std::unordered_map<uint64_t, Knowledge> snapshots_met_;      // by the id of the catch-up
+  std::map<std::pair<NodeId, uint64_t>, Knowledge> snapshots_told_;  // the same of others
   std::unordered_map<uint32_t, Knowledge> changes_met_;   // by key: what came with changes of it
   std::unordered_map<uint32_t, Knowledge> proposed_met_;  // the same, with proposals
   KeysMet range_ghosts_;                                  // of the reply being taken in

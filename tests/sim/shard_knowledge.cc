@@ -273,8 +273,10 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
     if (auto place = passed_in_.find({to, answer->id}); place != passed_in_.end()) {
       ghost.met = answer_met(place->second.key);
     }
-  } else if (std::holds_alternative<FetchReply>(message) ||
-             std::holds_alternative<DifferenceReply>(message)) {
+  } else if (const auto* page = std::get_if<DifferenceReply>(&message)) {
+    Knowledge& met = snapshots_told_[{to, page->id}];  // the copy may have lost some of it since
+    ghost.met = met = join(met, step_.key == kNone ? nullptr : held(step_.key));
+  } else if (std::holds_alternative<FetchReply>(message)) {
     ghost.met = step_.key == kNone ? nullptr : held(step_.key);
   } else if (const auto* range = std::get_if<FetchRangeReply>(&message)) {
     for (const RangeEntry& entry : range->entries) {

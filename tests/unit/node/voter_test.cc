@@ -276,7 +276,7 @@ TEST_F(Voter, VotesOnce) {
 
 class RestartedVoter : public Voter {
  protected:
-  RestartedVoter() : Voter({.quorum = {}, .has_run_before = true}) {}
+  RestartedVoter() : Voter({.quorum = {}, .has_run_before = true, .difference_limits = {}}) {}
 
   void find_at_start(const VoteCount& count) {
     node_.shard().count_existing(

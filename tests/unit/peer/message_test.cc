@@ -94,7 +94,7 @@ class MessageTest : public ::testing::Test {
     entries_.push_back({make_key("", kPartitions), "damaged"});
     messages_.emplace_back(Replicate{1, 300, {500, 600}, key_, record_, Durability::kSynced, true});
     messages_.emplace_back(ReplicateAck{2, AckStatus::kFilling, Durability::kLogged, {5, 6}});
-    messages_.emplace_back(Fetch{3, 7, key_, true, true, 1234});
+    messages_.emplace_back(Fetch{3, 7, key_, true, true, false, 1234});
     messages_.emplace_back(FetchReply{4, {}, FetchStatus::kFilling, true, 0xd16e57, record_});
     messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, 0xd16e57, {}});
     messages_.emplace_back(PassOn{6, 8, &operation_, true});
