@@ -13,6 +13,7 @@ from measure import cpu_seconds
 from redis_benchmark import redis_benchmark
 
 KEYS = 100_000
+UNKNOWN_MAX = 100
 NUMBER = "__rand_int__"  # redis-benchmark puts 12 digits in its place
 FIELDS = [f"f{number}" for number in range(10)]
 COMMANDS = {"SET": f"SET key:{NUMBER} xxx", "HSET": f"HSET hash {NUMBER} xxx", "SADD": f"SADD set {NUMBER}",
@@ -37,10 +38,11 @@ def started(subject):
 
 
 def send(running, commands):
-    """Inline commands, in one pipeline."""
+    """Inline commands, in one pipeline. An engine that stalls under it may leave a few outcomes unknown."""
     done = subprocess.run(["redis-cli", "-p", str(running.ports[0]), "--pipe"], input="\r\n".join(commands) + "\r\n",
                           text=True, capture_output=True, check=False)
-    if "errors: 0," not in done.stdout:
+    unknown = done.stderr.count("NOQUORUM write")
+    if f"errors: {unknown}," not in done.stdout or unknown > UNKNOWN_MAX:
         raise RuntimeError(f"filling failed: {done.stdout[:300]}{done.stderr[:300]}")
 
 
@@ -108,7 +110,7 @@ def memory(_options):
 
 
 def size(options):
-    """Microseconds of a write to one hash of --elements fields; takes 9 GB and minutes to fill"""
+    """Microseconds of a write to one hash of --elements fields; takes 9 GB, and ten minutes to fill"""
     huge = (COMMANDS["HSET"], 2 * options.requests, options.elements)
     for subject, name, other, goal in ((MEMORY, "a hash of ten", (f"HSET ten {NUMBER} xxx", huge[1], 10), 1.3),
                                        (THREE, "SET over as many keys", (COMMANDS["SET"], *huge[1:]), 1.2)):

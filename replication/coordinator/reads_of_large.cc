@@ -83,7 +83,8 @@ void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
 
 /// `state`: what was loaded, or the head of it. False: all of it is in `op.read.merged` now.
 [[gnu::noinline]] bool Reads::take_own_large(Op& op, const State& state, Now now) {
-  if (op.kind == OpKind::kRead) {
+  if (op.kind == OpKind::kRead ||
+      (op.kind == OpKind::kModify && state.siblings.size() >= core_.config.hinted_changes_min)) {
     core_.keep_if_large(OwnState::ref(op), state);
   }
   if (begin_on_large(op, now)) {
