@@ -95,20 +95,21 @@ class CatchUp : public testing::Test {
     set_reachable(away, true);
     world_.bytes = 0;
   }
-  /// Until node 1 has asked for a second page, which is not delivered yet.
-  void run_to_second_page() {
-    bool has_asked = false;
-    world_.observe = [&has_asked](NodeId from, const Message& message) {
-      const auto* fetch = std::get_if<DifferenceFetch>(&message);
-      has_asked = has_asked || (from == 1 && fetch != nullptr && fetch->page == 1);
+  /// Until such a message of that page is sent, and not delivered yet.
+  template <typename Kind>
+  void run_to_page(uint32_t page) {
+    bool is_sent = false;
+    world_.observe = [&is_sent, page](NodeId, const Message& message) {
+      const auto* one = std::get_if<Kind>(&message);
+      is_sent = is_sent || (one != nullptr && one->page == page);
     };
-    while (!has_asked && !world_.events.empty()) {
+    while (!is_sent && !world_.events.empty()) {
       const auto event = std::move(world_.events.front());
       world_.events.pop_front();
       event();
     }
     world_.observe = nullptr;
-    ASSERT_TRUE(has_asked);
+    ASSERT_TRUE(is_sent);
   }
   State stored(NodeId node) {
     State state;
@@ -248,7 +249,7 @@ TEST_F(CatchUp, ItsPagesAreOfOneMoment) {
   leave_behind(1);
   const State then = stored(2);
   const ClientToken token = submit(1, on_members(What::kCount));
-  run_to_second_page();
+  run_to_page<DifferenceFetch>(1);
   remove_at(2, 1500);  // where the first page found no difference
   outcome(1, token);
   EXPECT_TRUE(stored(1) == then);
@@ -257,7 +258,7 @@ TEST_F(CatchUp, ItsPagesAreOfOneMoment) {
 TEST_F(CatchUp, WhatCameMeanwhileStays) {
   leave_behind(1);
   const ClientToken token = submit(1, on_members(What::kCount));
-  run_to_second_page();
+  run_to_page<DifferenceFetch>(1);
   remove_at(1, 1500);
   EXPECT_EQ(outcome(1, token).integer, kMembers + 2);
 }
@@ -265,21 +266,22 @@ TEST_F(CatchUp, WhatCameMeanwhileStays) {
 TEST_F(CatchUp, ALaterReadWaitsForALaterOne) {
   leave_behind(1);
   submit(1, on_members(What::kCount));
-  run_to_second_page();
+  run_to_page<DifferenceFetch>(1);
   remove_at(2, 1500);
   remove_at(3, 1500);
   EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 2);
 }
 
 TEST_F(CatchUp, AFlushMeanwhileHolds) {
-  leave_behind(1);
+  set_reachable(1, false);
+  run(2, on_members(What::kPut, kMembers));
+  set_reachable(1, true);
   submit(1, on_members(What::kCount));
-  run_to_second_page();
+  run_to_page<DifferenceReply>(0);  // the only one
   world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
-  world_.pass_ms(100);
-  Operation own = on_members(What::kCount);
-  own.quorum.r = 1;
-  EXPECT_EQ(run(1, own), 0);
+  world_.deliver_all();
+  EXPECT_TRUE(stored(1).never_written());
+  EXPECT_EQ(run(1, on_members(What::kCount)), 0);
 }
 
 TEST_F(CatchUp, ADeletionTakesWhatItSawAndNoMore) {

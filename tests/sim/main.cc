@@ -223,9 +223,11 @@ int replay_bug_bank(const Options& options) {
                 (good ? with_bug : without).substr(0, 110).c_str());
     std::fflush(stdout);
   }
-  if (replayed.size() != std::size(kBugs)) {
-    std::printf("%zu bugs, lines for %zu\n", std::size(kBugs), replayed.size());
-    ++failures;
+  for (const BugName& bug : kBugs) {  // the file also has the bugs of scripts
+    if (const std::string name(bug.name); !replayed.contains(name)) {
+      std::printf("%-28s HAS NO LINE\n", name.c_str());
+      ++failures;
+    }
   }
   return failures == 0 ? 0 : 1;
 }
