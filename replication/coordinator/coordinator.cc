@@ -310,7 +310,8 @@ void Coordinator::on_long_load(Now now) {
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
-        op->read.phase == ReadState::Phase::kLoading && op->home == 0 && core_.gives_way(op->key.ref())) {
+        op->read.phase == ReadState::Phase::kLoading && op->home == 0 &&
+        core_.gives_way(op->key.ref())) {
       placing_.leave(*op, now);
     }
   }
@@ -413,6 +414,12 @@ const Origin* Coordinator::origin_of(uint64_t id) {
 bool Coordinator::is_writing(uint16_t partition) const {
   return batches_.is_writing(partition) || requests_.any_of([partition](const CoordinatedOp& op) {
     return op.written && op.key.partition() == partition;
+  });
+}
+
+bool Coordinator::any_modified_key(const std::function<bool(const KeyRef&)>& holds) const {
+  return requests_.any_of([&holds](const CoordinatedOp& op) {
+    return op.stage == CoordinatedOp::Stage::kModifying && holds(op.key.ref());
   });
 }
 

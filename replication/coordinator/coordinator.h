@@ -57,6 +57,8 @@ class Coordinator : private RequestRunner {
   const Origin* origin_of(uint64_t id);
   /// Whether a write of the partition that is stored here may have to be sent again.
   bool is_writing(uint16_t partition) const;
+  /// Whether it holds for the first key of a read-modify-write that runs here.
+  bool any_modified_key(const std::function<bool(const KeyRef&)>& holds) const;
 
  private:
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;

@@ -306,9 +306,10 @@ void Reads::on_due(Op& op, Now now) {
     if (op->kind == OpKind::kExplain && reply.has_record) {
       take_state(*op, *asked, reply);
     }
-  } else if ((reply.has_record || reply.digest != read.local_digest) &&
-             catch_up(*op, *asked, reply, now)) {
-    return;
+  } else if (((reply.has_record || reply.digest != read.local_digest) &&
+              catch_up(*op, *asked, reply, now)) ||
+             (!reply.has_record && asked->full_state)) {
+    return;  // it counts once that has ended; or this answers the digest question, overtaken
   } else if (reply.has_record && read.answer != nullptr) {
     if (!is_written_since(*op, reply)) {
       read.wants_full_states = true;
@@ -318,8 +319,6 @@ void Reads::on_due(Op& op, Now now) {
     read.acks.add(ack_of(*op, *asked));
   } else if (reply.has_record) {
     take_state(*op, *asked, reply);
-  } else if (asked->full_state) {
-    return;  // an answer to the digest question, overtaken
   } else if (reply.digest == read.local_digest || KINDRED_BUG(digest_ignores_siblings)) {
     asked->status = Asked::Status::kDone;
     asked->digest = read.local_digest;

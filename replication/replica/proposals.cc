@@ -449,4 +449,10 @@ bool Proposals::is_hopeless(Open& proposal) const {
          proposal.of_quorum.completed >= kRollCallsOfQuorum;
 }
 
+bool Proposals::any_key(const std::function<bool(const KeyRef&)>& holds) const {
+  return std::ranges::any_of(open_, [&holds](const auto& one) {
+    return std::ranges::any_of(one.second.message().entries, holds, &RangeEntry::key);
+  });
+}
+
 }  // namespace kindred

@@ -55,6 +55,8 @@ class Proposals {
 
   void tick(Now now);
   size_t size() const { return open_.size(); }
+  /// Whether it holds for a key that is being voted on.
+  bool any_key(const std::function<bool(const KeyRef&)>& holds) const;
 
  private:
   /// How a node may vote. It votes once, and a start forgets all but a guard's no.

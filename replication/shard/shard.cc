@@ -500,6 +500,23 @@ void Shard::tell_whether_it_may_go() {
   }
 }
 
+bool Shard::has_late_writes() const {
+  if (core_.hints.pending_count() != 0 ||
+      core_.guarded.any_of([](const GuardedKeys::Guard& guard) { return guard.is_overdue; })) {
+    return true;
+  }
+  if (!core_.has_cluster() || cluster().regrouping.phase != Regrouping::Phase::kClosing) {
+    return false;
+  }
+  const auto moves = [before = KeyGroups(cluster().keyspaces),
+                      after = KeyGroups(cluster().regrouping.other)](const KeyRef& key) {
+    const DatabaseId database = database_of(key.key);
+    return before.slot_of(database, key_name(key.key)) !=
+           after.slot_of(database, key_name(key.key));
+  };
+  return look_replica_.proposals().any_key(moves) || coordinator_.any_modified_key(moves);
+}
+
 bool Shard::may_go() const {
   const bool has_hints = core_.hints.pending_count() != 0 && !KINDRED_BUG(hints_left_behind);
   return core_.is_leaving() && !has_hints && core_.copies.count(CopyState::kDeparting) == 0;

@@ -69,10 +69,9 @@ class Shard {
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.
   void drain() { core_.draining = true; }
   /// Whether writes may still come whose requests are answered: hints, or votes that are overdue.
-  bool has_late_writes() const {
-    return core_.hints.pending_count() != 0 ||
-           core_.guarded.any_of([](const GuardedKeys::Guard& guard) { return guard.is_overdue; });
-  }
+  /// While a regrouping closes, all votes and requests on keys that move: who asked may have given
+  /// up.
+  bool has_late_writes() const;
   /// Before a restart: other replicas coordinate, as long as there are any, and have the hints.
   void yield() {
     core_.yields = true;

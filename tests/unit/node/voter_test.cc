@@ -268,6 +268,21 @@ TEST_F(Voter, FillsNobodyWhileTheDecisionIsOverdue) {
   EXPECT_EQ(node_.ports.range_reads.size(), 1U);
 }
 
+TEST_F(Voter, HoldsUpARegroupingOfItsKeysAlone) {
+  propose();
+  for (const char* pattern : {"other*", "b*"}) {
+    auto closing = std::make_shared<ClusterDocument>(node_.shard().cluster());
+    closing->regrouping.phase = Regrouping::Phase::kClosing;
+    Keyspace& wanted = closing->regrouping.other.emplace_back();
+    wanted.pattern = pattern;
+    wanted.together = 0;
+    node_.shard().set_cluster(closing, CopyState::kWhole, node_.now);
+    EXPECT_EQ(node_.shard().has_late_writes(), wanted.pattern == "b*");
+  }
+  commit();
+  EXPECT_FALSE(node_.shard().has_late_writes());
+}
+
 TEST_F(Voter, VotesOnce) {
   VoteCount count{.guards = kThis | kProposer, .ayes = kProposer, .noes = kThis};
   vote(count, {{0b111, 2}, {0b111, 2}}, kThis, /*has_waited=*/true);
