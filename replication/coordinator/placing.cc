@@ -49,7 +49,8 @@ bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
   if (cannot_keep(op) || has_tried(op, core_.self)) {
     return false;
   }
-  if ((core_.yields || core_.gives_way(op.key.ref())) && op.kind != OpKind::kReadLocal &&
+  const bool gives_way = !core_.long_loads.empty() && core_.gives_way(op.key.ref());
+  if ((core_.yields || gives_way) && op.kind != OpKind::kReadLocal &&
       (op.origin.passed_on() || next_candidate(op) != 0)) {
     return false;
   }
@@ -61,7 +62,8 @@ bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
     return false;
   }
   if (op.kind != OpKind::kModify) {
-    return !is_of_large(op, now) || op.origin.passed_on() || is_first_choice(op);
+    return core_.large_keys.empty() || !is_of_large(op, now) || op.origin.passed_on() ||
+           is_first_choice(op);
   }
   return core_.shared_skills(partition).looks && (op.origin.passed_on() || is_first_choice(op));
 }
@@ -94,7 +96,7 @@ void Placing::place_without_loan(CoordinatedOp& op, Now now) {
 /// Requests on a large collection go where its changes are made. Only there copies agree as long as
 /// it is written: elsewhere reads would have to catch up all the time. A snapshot is taken here, as
 /// it can't be sent.
-bool Placing::is_of_large(const CoordinatedOp& op, Now now) const {
+[[gnu::noinline]] bool Placing::is_of_large(const CoordinatedOp& op, Now now) const {
   constexpr uint64_t kWrittenLatelyMs = 100;
   const Collection* large = core_.large_keys.find(op.key.ref());
   if (large == nullptr) [[likely]] {

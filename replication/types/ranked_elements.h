@@ -120,7 +120,8 @@ class RankedElements {
   /// Begins to bring the leaf of that key near, and does not wait for it.
   void prefetch(uint64_t key) const {
     for (const Subtree* tree = &root_; tree->count > Leaf::kItemsMax && key <= tree->last.key;) {
-      tree = &*std::ranges::find_if(items<Branch>(*tree), [key](const Subtree& child) { return child.last.key >= key; });
+      tree = &*std::ranges::find_if(items<Branch>(*tree),
+                                    [key](const Subtree& child) { return child.last.key >= key; });
       bring_near(*tree);
     }
   }

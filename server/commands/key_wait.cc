@@ -32,7 +32,8 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     hub_ = &call.hub();
     database_ = call.session().database();
     token_ = call.token(0);
-    ends_ms_ = terms_.timeout_ms == 0 ? 0 : call.service().mono_ms() + terms_.timeout_ms;
+    const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;  // so it never ends early
+    ends_ms_ = terms_.timeout_ms == 0 ? 0 : begins_ms + terms_.timeout_ms;
     call.session().set_waiter(this);
     end_ = call.session().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;  // nobody would tell
   }

@@ -84,17 +84,20 @@ class UpgradeTest(unittest.TestCase):
             self.assert_collections_harm_nobody(clients)
 
     def assert_collections_harm_nobody(self, clients):
-        """While versions are mixed each node refuses them, keeps nothing of them and goes on."""
+        """Where an owner is of the version before, each node refuses them, keeps nothing of them and goes on."""
+        older = {node.name.encode() for node in self.cluster.nodes if node.program == self.before}
+        key = next(key for key in map("mixed:{}".format, range(1000))
+                   if any(b"primary" in row and older & set(row) for row in clients[0].execute_command("RING", "PREFLIST", key)))
         many = [word for number in range(MANY) for word in (f"field:{number}", number)]
         for client, node in zip(clients, self.cluster.nodes):
             why = "unknown command" if node.program == self.before else "once all members run this version"
-            for words in (["HSET", "mixed", "field", 1], ["HSET", "mixed", *many], ["SADD", "mixed", "a"]):
+            for words in (["HSET", key, "field", 1], ["HSET", key, *many], ["SADD", key, "a"]):
                 with self.assertRaisesRegex(redis.ResponseError, why):
                     client.execute_command(*words)
         for client, node in zip(clients, self.cluster.nodes):
-            self.assertEqual(client.exists("mixed"), 0, node.name)
-            self.assertTrue(client.set("mixed", node.name))
-            self.assertEqual(client.getdel("mixed"), node.name.encode())
+            self.assertEqual(client.exists(key), 0, node.name)
+            self.assertTrue(client.set(key, node.name))
+            self.assertEqual(client.getdel(key), node.name.encode())
             if not self.has_collections:  # who goes back sets large ones aside, and fetches them again
                 self.assertEqual(client.info("integrity")["quarantined_records"], 0, node.name)
 
