@@ -193,6 +193,9 @@
   X(hinted_change_covers_all, "a change goes to a fallback under its key's full context")          \
   X(woken_clients_race, "of clients that are woken at once the quickest is served first")          \
   X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")         \
+  X(guarded_key_reaped, "a key is reaped while its copy has yet to store a transaction")           \
+  X(proposal_outlives_a_round, "who declined a write stores it after a reap round")                \
+  X(look_misses_told_end, "with R=1 a write is stamped below an end that a reader has told")       \
   X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                     \
   X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")            \
   X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")

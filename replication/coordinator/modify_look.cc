@@ -34,6 +34,24 @@ Stamp stamps_for_elements(std::span<CoordinatedOp* const> requests) {
   return KINDRED_BUG(elements_without_gap) ? 0 : stamps;
 }
 
+/// Near a key's end the look has to meet every read, which it need not with R=1 and W=3. Else a
+/// copy that a reader has told of the end refuses the write, and its outcome is unknown.
+void meet_readers(ResolvedQuorum& quorum, size_t copies, const HeldKey& held, Now now) {
+  const size_t unread = copies - quorum.read.needed;
+  if (quorum.modify_read > unread || quorum.write.needed <= unread ||
+      KINDRED_BUG(look_misses_told_end)) [[likely]] {
+    return;
+  }
+  const auto is_near = [now](uint64_t end_ms) {
+    return end_ms > now.cluster_ms && end_ms <= now.cluster_ms + ShardCore::kToldAheadMs;
+  };
+  if (held.large != nullptr
+          ? std::ranges::any_of(held.large->ends(), is_near, &Sibling::expire_at_ms)
+          : std::ranges::any_of(held.state.siblings, is_near, &Sibling::expire_at_ms)) {
+    quorum.modify_read = static_cast<uint8_t>(unread + 1);
+  }
+}
+
 }  // namespace
 
 /// Begins a look, perhaps once more, with a dot above `above` too.
@@ -109,6 +127,7 @@ void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> hel
   }
   const uint16_t partition = batch.partition();
   for (size_t i = 0; i < batch.keys.size(); ++i) {
+    meet_readers(batch.quorum, core_.copies_of(partition), held[i], now);
     above =
         std::max({above, held[i].state.highest_stamp(), core_.told(batch.keys[i].key.ref()).stamp});
   }

@@ -26,6 +26,10 @@ void Reads::note_end(Op& op, uint64_t at_ms, Now now) {
   // A write that is on its way may move the end: its coordinator knows first.
   const NodeId writer = core_.tell_end(op.key.ref(), at_ms, now);
   const auto others = core_.others_up(op.key.partition());
+  if (writer != 0 && read.rule.needed == 1 && !others.empty() &&
+      op.quorum.write.needed == core_.copies_of(op.key.partition())) {
+    read.rule.needed = 2;  // one copy would do for any other read, but this one could not be told
+  }
   if (read.rule.needed > 1 && std::find(others.begin(), others.end(), writer) != others.end()) {
     ask_once(op, writer, /*is_fallback=*/false);
   }

@@ -293,6 +293,10 @@ void RoundVoter::reap_item(Task& call, size_t index, const State& state, const L
                            Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
+  // A transaction that is yet to be stored here may bring versions that this state has replaced.
+  if (core_.guarded.contains_any({&key, 1}) && !KINDRED_BUG(guarded_key_reaped)) {
+    return;
+  }
   if (item.is_drop) {
     const bool is_gone = core_.commit(key, mark, LiveMark{}, std::string_view(),
                                       Durability::kMemory, 0, now) != StoreStatus::kFailed;

@@ -239,7 +239,11 @@ void LookReplica::store_agreed(const Proposals::Write& write, Now now) {
   loads_.load(
       placed_keys(core_, write->message()), now,
       [this, write](LoadStatus status, KeyLoads::Keys keys, std::span<HeldKey> held, Now later) {
-        if (status == LoadStatus::kLoaded && core_.takes_writes()) {
+        // A guard lets none of its keys be reaped. Any other copy may have since the write came.
+        const bool is_clean = proposals_.has_guarded(write->message().dot) ||
+                              write->message().rounds.clean >= core_.admitted(keys.front()) ||
+                              KINDRED_BUG(proposal_outlives_a_round);
+        if (status == LoadStatus::kLoaded && core_.takes_writes() && is_clean) {
           ++core_.metrics.transactions_recovered;
           LookedWrite agreed = write->message();
           agreed.is_agreed = true;

@@ -43,6 +43,12 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   if (is_covered(history, write.dots.back(), join(met, history.reaped_met))) {
     return;
   }
+  if (!write.is_put() && std::ranges::any_of(history.writes, [&](uint32_t number) {
+        const Write& other = writes_[number];
+        return other.may_delete() && other.applied && other.dots == write.dots;
+      })) {
+    return;  // deleted within its batch
+  }
   if (write.is_put() || !plan_.has_registers(key)) {
     return fail("lost: acknowledged and neither there nor covered by a write that had seen it: " +
                 name(write));

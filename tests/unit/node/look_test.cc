@@ -315,5 +315,19 @@ TEST(LookAfterAFill, ReckonsWithDotsThatItsSourcesWereTold) {
   EXPECT_GT(answer(kept, node)->higher.stamp, stamp_ms_from(node.now, 500));
 }
 
+TEST(Modify, ALookNearTheEndMeetsEveryRead) {
+  ShardConfig config = Node::default_config();
+  config.quorum.read = 1;
+  config.quorum.write = 3;
+  Node node({1, 2, 3}, config);
+  Operation set = Node::set("1");
+  set.expire_at_ms = node.now.cluster_ms + 10;
+  node.submit(set);
+  node.submit(Node::modify(Modification::kIncrement, 1));
+  EXPECT_EQ(node.ports.take<Look>().size(), 2U);
+  node.pass_ms(10);
+  EXPECT_FALSE(node.replied(node.submit(Node::read()))) << "a write from before the end is awaited";
+}
+
 }  // namespace
 }  // namespace kindred

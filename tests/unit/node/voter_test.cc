@@ -63,6 +63,30 @@ class Voter : public ::testing::Test {
     node_.shard().receive(
         3, Look{6, node_.epoch(), {stamp_ms_from(node_.now, 1), 78}, {&looked, 1}}, node_.now);
   }
+  /// The others have deleted "a" after the write, and agree to let its tombstone go.
+  void delete_and_reap() {
+    State gone = register_state(dot_, "1");
+    apply_register(gone, {dot_.stamp + kStampSpacing, 78}, nullptr);
+    const std::string record = node_.ports.records.add(gone);
+    node_.shard().receive(
+        3, Replicate{.epoch = kEpoch, .rounds = {}, .key = Node::key("a"), .record = record},
+        node_.now);
+    const ReapItem item{Node::key("a"), digest(gone), true};
+    const Round round = stamp_ms_from(node_.now, 2);
+    for (const RoundPart part : {RoundPart::kPrepare, RoundPart::kCommit}) {
+      node_.shard().receive(
+          2,
+          RoundCall{
+              7, part, kEpoch, node_.shard().cluster().epoch, kPartition, round, 0, {}, {&item, 1}},
+          node_.now);
+      ASSERT_EQ(node_.ports.take<RoundReply>().at(0).as<RoundReply>()->status, RoundStatus::kOk);
+    }
+  }
+  bool holds_a() {
+    Operation read = Node::read(1);
+    read.key = Node::key("a");
+    return !node_.outcome(node_.submit(read)).state.siblings.empty();
+  }
   bool has_answered_look() { return !node_.ports.take<LookReply>().empty(); }
   bool is_idle() { return node_.shard().operations_in_flight() == 0; }
 
@@ -281,6 +305,25 @@ TEST_F(Voter, HoldsUpARegroupingOfItsKeysAlone) {
   }
   commit();
   EXPECT_FALSE(node_.shard().has_late_writes());
+}
+
+TEST_F(Voter, LetsNoKeyBeReapedBeforeItHoldsTheWrite) {
+  propose();
+  delete_and_reap();
+  node_.pass_ms(60);
+  hear(2, {.decision = Decision::kCommit});
+  EXPECT_TRUE(is_idle());
+  EXPECT_FALSE(holds_a());
+}
+
+TEST_F(Voter, ThatDeclinedStoresNothingFromBeforeAReapRound) {
+  look_later();
+  propose();
+  delete_and_reap();
+  hear(2, {.decision = Decision::kCommit});
+  node_.pass_ms(60);
+  EXPECT_TRUE(is_idle());
+  EXPECT_FALSE(holds_a());
 }
 
 TEST_F(Voter, VotesOnce) {
