@@ -192,6 +192,9 @@ char* store_body(char* to, const LookReply& message) {
 }
 
 constexpr MessageKind kind_of(const LookedWrite& message) {
+  if (message.is_offer) {
+    return MessageKind::kOffer;
+  }
   return message.is_agreed ? MessageKind::kAgreedWrite : MessageKind::kLookedWrite;
 }
 size_t variable_bytes(const LookedWrite& message) {

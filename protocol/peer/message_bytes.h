@@ -36,6 +36,7 @@ enum class MessageKind : uint8_t {
   kLoanEnd = 31,
   kDifferenceFetch = 32,
   kDifferenceReply = 33,
+  kOffer = 34,  // a LookedWrite
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;

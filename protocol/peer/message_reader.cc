@@ -136,6 +136,9 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
     case MessageKind::kAgreedWrite:
       message_.emplace<LookedWrite>().is_agreed = true;
       return read_looked_write(body, std::get<LookedWrite>(message_));
+    case MessageKind::kOffer:
+      message_.emplace<LookedWrite>().is_offer = true;
+      return read_looked_write(body, std::get<LookedWrite>(message_));
     case MessageKind::kProposal:
       return read_proposal(body);
     case MessageKind::kVotes:

@@ -196,6 +196,15 @@
   X(guarded_key_reaped, "a key is reaped while its copy has yet to store a transaction")           \
   X(proposal_outlives_a_round, "who declined a write stores it after a reap round")                \
   X(look_misses_told_end, "with R=1 a write is stamped below an end that a reader has told")       \
+  X(streak_without_gap, "a streak takes stamps that its look has not told")                        \
+  X(streak_answers_unconfirmed, "what writes nothing is answered from one copy")                   \
+  X(offer_unguarded, "a look passes an offer at the copy that made it")                            \
+  X(offer_hides_writes, "a copy takes an offer though it holds a newer version")                   \
+  X(offer_hides_removal, "a copy takes an offer on a version that was removed")                    \
+  X(offer_taken_back_early, "an offer is computed again once one copy has declined")               \
+  X(lost_offer_computed_again, "a copy that has gone counts as having declined")                   \
+  X(offer_answered_twice, "a copy declines an offer that it has taken before")                     \
+  X(offer_confirmed_by_any_ack, "an offer that nobody took succeeds as a plain write")             \
   X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                     \
   X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")            \
   X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")

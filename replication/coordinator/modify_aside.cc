@@ -132,7 +132,8 @@ struct ComputedAside {
 
 std::optional<ComputedBatch> ModifyBatches::compute_anywhere(Batch& batch, const BatchInput& input,
                                                              Now now) {
-  const bool is_large = batch.lender != 0
+  const bool is_offer = batch.in_streak == Batch::InStreak::kOffers;
+  const bool is_large = batch.lender != 0 || is_offer
                             ? bytes_to_compute(input) >= kLargeValueBytes
                             : input.leaves_large && bytes_to_compute(input) >= kAsideBytesMin;
   if (!is_large && !batch.is_lengthy) [[likely]] {
@@ -142,6 +143,10 @@ std::optional<ComputedBatch> ModifyBatches::compute_anywhere(Batch& batch, const
     if (!batch.is_lengthy) [[likely]] {
       return computed;
     }
+  }
+  if (is_offer) {
+    look(batch, 0, now);
+    return std::nullopt;
   }
   if (batch.lender != 0) {
     give_up_loan(batch, now, LoanFailure::kTooLarge);  // the lender would not wait so long

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "replication/core/op_table.h"
+#include "replication/core/streaks.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
@@ -24,6 +25,7 @@ struct ModifyBatch {
   enum class Phase : uint8_t {
     kLooking,    // nothing is written yet
     kProposing,  // of several keys: the owners vote on the write
+    kOffering,   // of a streak: sent, and stored here once another copy has taken it
     kWriting,    // stored here and sent; waits for acks
     kSettling,   // answered; until every owner holds it or has a hint
   };
@@ -43,6 +45,20 @@ struct ModifyBatch {
     uint32_t catch_ups = 0;  // it has answered, and counts once so many have ended
   };
 
+  /// Its place in a streak.
+  enum class InStreak : uint8_t {
+    kNo,
+    kBefore,  // if nobody else uses the key, the next batch opens one
+    kOpens,   // its look tells of stamps for the writes after it, too
+    kOffers,  // it takes the next of these, without a look
+  };
+  /// While kOffering.
+  struct Offer {
+    Value record;  // owned
+    boost::container::small_vector<std::pair<NodeId, ReplicateAck>, 2> answers;
+    bool is_ending = false;
+  };
+
   uint64_t id = 0;  // a new one for each look, and for each epoch's writes
   Phase phase = Phase::kLooking;
   boost::container::small_vector<Key, 1> keys;
@@ -54,7 +70,8 @@ struct ModifyBatch {
   NodeId borrower = 0;     // at the first owner: the last one, whose write may be under way
   Epoch epoch = 0;
   ResolvedQuorum quorum;
-  Dot dot;             // told, and written with
+  Dot dot;             // told
+  Dot written;         // the same, but lower in a streak
   Stamp gap = 0;       // stamps below it that are the write's, too
   uint32_t looks = 0;  // begun so far
   uint64_t started_us = 0;
@@ -74,6 +91,10 @@ struct ModifyBatch {
   bool is_storing = false;                            // and still does
   uint64_t end_moved_ms = 0;                          // see Workspace
 
+  InStreak in_streak = InStreak::kNo;
+  Streak streak;  // as its write leaves it
+  Offer offer;
+
   std::shared_ptr<ComputedAside> aside;  // its first request, on a large string
   uint32_t aside_tries = 0;
   bool is_lengthy = false;   // a transaction that was too much work for the loop
@@ -90,6 +111,7 @@ struct ModifyBatch {
     is_transaction = false;
     is_agreed = false;
     lender = borrower = 0;
+    in_streak = InStreak::kNo;
     dot = Dot{};
     gap = 0;
     looks = 0;

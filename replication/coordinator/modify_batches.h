@@ -187,6 +187,18 @@ class ModifyBatches {
   void write_agreed(Batch& batch, LookedWrite message, KeyLoads::Keys keys, std::span<HeldKey> held,
                     Now now);
 
+  // modify_offer.cc
+  bool suits_a_streak(const Batch& batch, const HeldKey& held, Now now) const;
+  void join_streak(Batch& batch, const HeldKey& held, Now now);
+  [[nodiscard]] bool stamp_write(Batch& batch, const ComputedBatch& computed);
+  void offer(Batch& batch, LookedWrite message, Value record, Now now);
+  void on_offer_ack(Batch& batch, NodeId from, const ReplicateAck& ack, Now now);
+  void await_offer(Batch& batch, Now now);
+  void take_offer_back(Batch& batch, Now now);
+  void end_offer(Batch& batch, Now now);
+  [[nodiscard]] bool store_offered(Batch& batch, HeldKey* held, Now now);
+  void count_offer_acks(Batch& batch, Now now);
+
   // modify_end.cc
   void fail_unknown(Batch& batch, Now now);
   void answer(Batch& batch, Now now);

@@ -30,7 +30,7 @@ void ModifyBatches::answer(Batch& batch, Now now) {
       continue;
     }
     Outcome& outcome = outcomes[i];
-    outcome.dot = was_written && outcome.applied ? batch.dot : Dot{};
+    outcome.dot = was_written && outcome.applied ? batch.written : Dot{};
     tell_context_of_field(request->operation, &outcome);
     request->batch = nullptr;
     request->modified.clear();
@@ -189,6 +189,9 @@ void ModifyBatches::on_due(uint64_t id, Now now) {
   }
   if (batch->phase == Batch::Phase::kSettling) {
     return settle(*batch, now);
+  }
+  if (batch->phase == Batch::Phase::kOffering) {
+    return await_offer(*batch, now);
   }
   if (now.mono_us >= batch->deadline_us) {
     for (const Batch::Key& one : batch->keys) {

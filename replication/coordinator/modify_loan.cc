@@ -65,7 +65,8 @@ void ModifyBatches::on_lender_reply(Batch& batch, const LookReply& reply, Now no
 /// Its write is answered, or none will come. The lender can't tell by itself: a write that it has
 /// stored is sent again if the epoch changes.
 void ModifyBatches::end_loan(Batch& batch, Now now) {
-  if (batch.dot.is_zero() || KINDRED_BUG(loan_never_ended)) {
+  if (batch.dot.is_zero() || batch.in_streak == Batch::InStreak::kOffers ||
+      KINDRED_BUG(loan_never_ended)) {
     return;
   }
   batch.gap = 0;

@@ -72,6 +72,7 @@ void ModifyBatches::look(Batch& batch, Stamp above, Now now) {
   }
   if (batch.looks > 0) {
     ++core_.metrics.recomputed_modifications;
+    batch.in_streak = Batch::InStreak::kNo;
     table_.renew(batch);
     deadlines_.add(batch.id, batch.deadline_us);
   }
@@ -124,6 +125,10 @@ void ModifyBatches::look_at_own(Batch& batch, Stamp above, Now now) {
 void ModifyBatches::own_loaded(Batch& batch, Stamp above, std::span<HeldKey> held, Now now) {
   if (!core_.guarded.empty() && core_.guarded.contains_any(keys_of(batch))) [[unlikely]] {
     return wait_for_turn(batch, above, now);
+  }
+  join_streak(batch, held.front(), now);
+  if (batch.in_streak == Batch::InStreak::kOffers) {
+    return compute(batch, held, now);
   }
   const uint16_t partition = batch.partition();
   for (size_t i = 0; i < batch.keys.size(); ++i) {

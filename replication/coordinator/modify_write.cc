@@ -113,6 +113,9 @@ void ModifyBatches::compute(Batch& batch, std::span<HeldKey> held, Now now) {
     batch.gap = std::max(batch.gap, computed.stamps_taken);
     return look(batch, std::max(batch.dot.stamp, computed.stamp_to_pass), now);
   }
+  if (!stamp_write(batch, computed)) {
+    return look(batch, 0, now);
+  }
   give_back(batch, batch.outcomes.size());
   const bool writes = std::any_of(
       computed.writes.begin(), computed.writes.end(),
@@ -167,7 +170,7 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
                              !mutation.elements.drops_beside;
     const std::vector<Dot> read =
         all_dots(before[i].read, std::move(mutation.elements.read_beside));
-    if (!apply_mutation(batch.dot, core_.keyspace_of(keys[i].key), mutation, now.cluster_ms,
+    if (!apply_mutation(batch.written, core_.keyspace_of(keys[i].key), mutation, now.cluster_ms,
                         &states[i])) {
       const Stamp room = std::numeric_limits<Stamp>::max() - batch.dot.stamp;
       return look(batch, batch.dot.stamp + std::min<Stamp>(room, states[i].siblings.size()), now);
@@ -198,6 +201,10 @@ void ModifyBatches::write(Batch& batch, ComputedBatch&& computed, std::span<cons
     return fail_all(batch, error, 0, 0, now);
   }
   const Outgoing sent = outgoing(batch, writes);
+  batch.streak.digest = writes.front().after.digest;
+  if (batch.in_streak == Batch::InStreak::kOffers) {
+    return offer(batch, sent.message, writes.front().record, now);
+  }
   if (needs_vote(batch, sent.message)) {
     return propose(batch, sent.message, now);
   }
@@ -380,6 +387,9 @@ void ModifyBatches::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
       !remove_node(batch->waiting, from)) {
     return;
   }
+  if (batch->phase == Batch::Phase::kOffering) {
+    return on_offer_ack(*batch, from, ack, now);
+  }
   if (ack.round != 0) {
     core_.see_round(batch->partition(), ack.round);
   }
@@ -498,6 +508,9 @@ void ModifyBatches::judge_write(Batch& batch, Now now) {
   if (verdict == Verdict::kImpossible || is_too_late) {
     return fail_unknown(batch, now);
   }
+  if (batch.in_streak != Batch::InStreak::kNo && batch.outrun.empty()) {
+    core_.streaks.keep(batch.keys.front().key.hash(), batch.streak);
+  }
   repair_outrun(batch, now);
   const uint64_t id = batch.id;
   answer(batch, now);
@@ -552,7 +565,7 @@ void ModifyBatches::on_new_cluster(Now now) {
       continue;
     }
     if (batch->phase != Batch::Phase::kWriting) {
-      continue;  // votes and hints go by no epoch
+      continue;  // votes, offers and hints go by no epoch
     }
     table_.renew(*batch);
     deadlines_.add(batch->id, batch->deadline_us);

@@ -19,10 +19,11 @@ struct PeerSkills {
   bool loans = true;        // takes Look::loan
   bool most_keys = true;    // runs transactions of more than TransactionProgram::kManyKeysMax keys
   bool differences = true;  // takes DifferenceFetch, Fetch::unless_large and kRecordLeftOut
+  bool offers = true;       // takes LookedWrite::is_offer
 
   bool has_all() const {
     return looks && collections && lists && streams && waits && hyperloglogs && changes &&
-           proposals && ceilings && many_keys && loans && most_keys && differences;
+           proposals && ceilings && many_keys && loans && most_keys && differences && offers;
   }
 };
 

@@ -210,6 +210,7 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
       shared.many_keys = shared.many_keys && skills.many_keys;
       shared.loans = shared.loans && skills.loans;
       shared.most_keys = shared.most_keys && skills.most_keys;
+      shared.offers = shared.offers && skills.offers;
       shared.differences = shared.differences && skills.differences;
     }
   }
@@ -454,14 +455,17 @@ OutcomeCode ShardCore::storage_error() const {
   return OutcomeCode::kStorageFailed;
 }
 
+Stamp ShardCore::stamp_floor(uint16_t partition) const {
+  const RoundMark& mark = copies.at(partition).mark;
+  return KINDRED_BUG(stamped_below_a_round)
+             ? cluster_->flush_stamp
+             : std::max({cluster_->flush_stamp, mark.round, mark.clean, mark.bar, mark.begins});
+}
+
 [[gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state,
                                         Stamp above) {
-  const RoundMark& mark = copies.at(partition).mark;
-  if (!KINDRED_BUG(stamped_below_a_round)) {
-    above = std::max({above, mark.round, mark.clean, mark.bar, mark.begins});
-  }
   return clock.next(now.cluster_ms,
-                    std::max({above, state.highest_stamp(), cluster_->flush_stamp}));
+                    std::max({above, state.highest_stamp(), stamp_floor(partition)}));
 }
 
 void ShardCore::end_actor(uint16_t partition) {

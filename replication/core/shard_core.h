@@ -26,6 +26,7 @@
 #include "replication/core/op_table.h"
 #include "replication/core/peer_skills.h"
 #include "replication/core/silent_peers.h"
+#include "replication/core/streaks.h"
 #include "replication/core/told_ceilings.h"
 #include "replication/core/told_stamps.h"
 #include "replication/core/woken_tries.h"
@@ -71,6 +72,8 @@ struct ShardConfig {
   bool looks_go_nearest = true;
   /// False: all read-modify-writes are passed on to the first owner. The simulator has both, too.
   bool borrows_keys = true;
+  /// Whether a string that this node alone keeps changing takes one trip a write.
+  bool offers_writes = true;
   uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
   /// From so many elements on a collection is held in memory, and changes of it are sent and
   /// stored.
@@ -90,10 +93,12 @@ struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
   uint64_t passed_on_requests = 0;
-  uint64_t key_loans = 0;         // that first owners granted to this node
-  uint64_t key_loans_failed = 0;  // batches that went to the first owner after all
-  uint64_t catch_ups = 0;         // with another copy of a large collection, that came to their end
-  uint64_t catch_up_bytes = 0;    // both ways
+  uint64_t key_loans = 0;                 // that first owners granted to this node
+  uint64_t key_loans_failed = 0;          // batches that went to the first owner after all
+  uint64_t one_trip_writes = 0;           // batches that needed no look
+  uint64_t one_trip_writes_declined = 0;  // batches that tried that, and looked after all
+  uint64_t catch_ups = 0;       // with another copy of a large collection, that came to their end
+  uint64_t catch_up_bytes = 0;  // both ways
   uint64_t read_repairs = 0;
   uint64_t read_repairs_left = 0;  // not sent: just done, or beyond the budget
   uint64_t quorum_failures = 0;
@@ -174,6 +179,7 @@ class ShardCore {
   std::vector<uint64_t> long_loads;  // hashes of huge collections that the engine is reading
   ToldStamps told_stamps{config.told_keys_max};
   GuardedKeys guarded;
+  Streaks streaks;
   SilentPeers silent;
 
   void set_cluster(std::shared_ptr<const ClusterDocument> document);
@@ -424,6 +430,9 @@ class ShardCore {
 
   /// A stamp for a write that extends `state`, above `above` too. 0: none is left above it.
   [[nodiscard]] Stamp stamp(Now now, uint16_t partition, const State& state, Stamp above);
+
+  /// Every write of the partition is stamped above this: its reap rounds, and the last flush.
+  Stamp stamp_floor(uint16_t partition) const;
 
   /// How far ahead of the cluster clock a dot may be that nobody remembers: one told before a
   /// start, or to the owners that a copy is filled from. One beyond that needs a ceiling.

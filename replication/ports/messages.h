@@ -180,6 +180,9 @@ struct LookedWrite {
   std::span<const Basis> bases = {};
   /// The owners have voted for it, so a copy stores it also where it was outrun.
   bool is_agreed = false;
+  /// Computed without a look of its own, so a copy refuses it where it holds more than the sender
+  /// did. Of one string. Only for peers with PeerSkills::offers.
+  bool is_offer = false;
 };
 
 /// Some of a proposal's voters: bit i stands for the i-th.

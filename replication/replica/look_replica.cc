@@ -26,6 +26,20 @@ bool are_of_one_partition(KeyLoads::Keys keys) {
   });
 }
 
+/// Whether a look at this copy would have shown the offer's sender nothing new. A removal by
+/// context leaves no dot: it shows in the lack of the version that the offer was computed on.
+bool confirms(const HeldKey& held, const State& offered) {
+  if (held.large != nullptr || offered.siblings.size() != 1) {
+    return false;
+  }
+  const Dot& dot = offered.siblings.front().dot;
+  const Dot before{dot.stamp - 1, dot.actor};
+  const bool is_removed = held.state.context.covers(before) &&
+                          std::ranges::count(held.state.siblings, before, &Sibling::dot) == 0;
+  return (includes(offered, held.state) || KINDRED_BUG(offer_hides_writes)) &&
+         (!is_removed || KINDRED_BUG(offer_hides_removal));
+}
+
 }  // namespace
 
 LookReplica::LookReplica(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
@@ -161,6 +175,9 @@ void LookReplica::answer(const Asked& asked, LoadStatus status, KeyLoads::Keys k
 }
 
 void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
+  if (message.is_offer && came_before(from, message.id) && !KINDRED_BUG(offer_answered_twice)) {
+    return;
+  }
   core_.told_stamps.renew_loan(message.entries.front().key.hash, message.dot, now.mono_us);
   if (!may_store(from, message)) {
     return;
@@ -314,7 +331,12 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     ack.status = is_higher_told && !is_change && !message.is_agreed
                      ? AckStatus::kOutrun
                      : replica_.read_entry(message, i, keys[i], &incoming[i], now);
-    if (ack.status == AckStatus::kOutrun && held[i].state.context.covers(message.dot) &&
+    if (message.is_offer && ack.status == AckStatus::kStored &&
+        !confirms(held[i], incoming[i].state)) {
+      ack.status = AckStatus::kOutrun;
+    }
+    if (ack.status == AckStatus::kOutrun &&
+        held[i].state.context.stamp_of(message.dot.actor) + Streaks::kStamps >= message.dot.stamp &&
         is_storing(from, message.id)) {
       return;  // it came twice: a refusal now would pass the answer to the first
     }
@@ -354,6 +376,15 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
     core_.news.note_arrival(key, message.dot.stamp, now);
     turns_.wrote(key, message.dot, now);
   }
+}
+
+/// An offer gets one answer: its sender takes a refusal to mean that this copy never holds it.
+bool LookReplica::came_before(NodeId from, MessageId offer) {
+  if (std::ranges::count(last_offers_, std::pair(from, offer)) != 0) {
+    return true;
+  }
+  last_offers_[offers_++ % last_offers_.size()] = {from, offer};
+  return false;
 }
 
 bool LookReplica::is_storing(NodeId from, MessageId id) const {

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <array>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "replication/core/key_loads.h"
@@ -70,6 +72,7 @@ class LookReplica {
   void store_agreed(const Proposals::Write& write, Now now);
   void store(NodeId from, const LookedWrite& message, KeyLoads::Keys keys, std::span<HeldKey> held,
              Now now);
+  bool came_before(NodeId from, MessageId offer);
   bool is_storing(NodeId from, MessageId id) const;
   void end(Writing& writing, Now now);
   void acknowledge(NodeId to, const ReplicateAck& ack) {
@@ -91,6 +94,8 @@ class LookReplica {
   OpTable<Writing> writes_;
   LateWrites late_;
   Proposals proposals_;
+  std::array<std::pair<NodeId, MessageId>, 64> last_offers_{};
+  size_t offers_ = 0;  // so far
 };
 
 }  // namespace kindred

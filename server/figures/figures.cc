@@ -16,6 +16,8 @@ void WorkerFigures::add(const WorkerFigures& other) {
   shard.catch_ups += other.shard.catch_ups;
   shard.catch_up_bytes += other.shard.catch_up_bytes;
   shard.key_loans_failed += other.shard.key_loans_failed;
+  shard.one_trip_writes += other.shard.one_trip_writes;
+  shard.one_trip_writes_declined += other.shard.one_trip_writes_declined;
   shard.read_repairs += other.shard.read_repairs;
   shard.read_repairs_left += other.shard.read_repairs_left;
   shard.quorum_failures += other.shard.quorum_failures;

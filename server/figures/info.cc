@@ -234,6 +234,8 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "passed_on_requests", shard.passed_on_requests);
   line(out, "key_loans", shard.key_loans);
   line(out, "key_loans_failed", shard.key_loans_failed);
+  line(out, "one_trip_writes", shard.one_trip_writes);
+  line(out, "one_trip_writes_declined", shard.one_trip_writes_declined);
   line(out, "catch_ups", shard.catch_ups);
   line(out, "catch_up_bytes", shard.catch_up_bytes);
   line(out, "read_repairs", shard.read_repairs);

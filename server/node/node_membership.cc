@@ -414,7 +414,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
                               .many_keys = (known & capability::kManyKeys) != 0,
                               .loans = (known & capability::kLoans) != 0,
                               .most_keys = (known & capability::kMostKeys) != 0,
-                              .differences = (known & capability::kDifferences) != 0});
+                              .differences = (known & capability::kDifferences) != 0,
+                              .offers = (known & capability::kOffers) != 0});
       if ((known & capability::kScripts) != 0) {
         ask_scripts(from);
       }

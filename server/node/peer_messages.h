@@ -37,6 +37,7 @@ inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the 
 inline constexpr uint64_t kMostKeys = 524288;  // runs transactions of more than 1,024 keys
 inline constexpr uint64_t kDifferences = 1048576;   // takes DifferenceFetch
 inline constexpr uint64_t kScriptStamps = 2097152;  // takes ScriptsDigest and its relatives
+inline constexpr uint64_t kOffers = 4194304;        // takes writes that follow an earlier look
 }  // namespace capability
 /// What this program can do.
 inline constexpr uint64_t kCapabilities =
@@ -45,7 +46,7 @@ inline constexpr uint64_t kCapabilities =
     capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
     capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
     capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys |
-    capability::kDifferences | capability::kScriptStamps;
+    capability::kDifferences | capability::kScriptStamps | capability::kOffers;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {

@@ -26,6 +26,21 @@ class CountersTest(unittest.TestCase):
                 self.assertEqual([client.incr(f"n{number}") for number in range(100)], [turn + 1] * 100)
             self.assertGreater(sum(redis.Redis(port=port).info("replication")["key_loans"] for port in cluster.ports), 0)
 
+    def test_a_counter_that_one_node_serves_takes_one_trip(self):
+        increments = 2000
+        with Cluster(3) as cluster:
+            clients = [redis.Redis(port=port) for port in cluster.ports]
+
+            def trips_saved():
+                figures = [client.info("replication") for client in clients]
+                return sum(one["one_trip_writes"] - one["one_trip_writes_declined"] for one in figures)
+
+            for turn, client in enumerate(clients):
+                before = trips_saved()
+                key = f"{{same owners}}{turn}"
+                self.assertEqual([client.incr(key) for _ in range(increments)], list(range(1, increments + 1)))
+                self.assertLessEqual(2 - (trips_saved() - before) / increments, 1.1)
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -1,99 +1,21 @@
 // Owners that serve a key on a loan from its first owner (docs/design/read-modify-writes.md).
 #include <gtest/gtest.h>
 
-#include <deque>
-#include <functional>
 #include <map>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "tests/unit/node/exchange_world.h"
+#include "tests/scenarios/stepped_cluster.h"
 
 namespace kindred {
 
 namespace {
 
-/// Node 1 is the first owner of all keys, 2 and 3 are the others, and 4 holds none. A message
-/// arrives only when its link is told to deliver.
-class LendingCluster {
- public:
-  static constexpr NodeId kNodes = 4;
-  static constexpr int64_t kUnanswered = -1;
-  static constexpr int64_t kError = -2;
-
-  explicit LendingCluster(uint64_t seed = 1) : world(seed, kNodes, 3) {
-    world.settle();
-    world.carry = [this](NodeId from, NodeId to, std::function<void()> arrival) {
-      links_[{from, to}].push_back(std::move(arrival));
-    };
-  }
-
-  /// Each node has one client, which sends ahead.
-  ClientToken ask(NodeId node, Modification what, uint64_t key = 0, int64_t number = 1) {
-    Operation operation;
-    operation.key = world.key(key);
-    operation.kind = OpKind::kModify;
-    operation.modification = what;
-    operation.integer = number;
-    operation.value = Value::borrowed(what == Modification::kSetRange ? "x" : "");
-    asked_at_[++world.tokens] = node;
-    shard(node).submit(world.tokens, operation, world.now, /*connection=*/1);
-    return world.tokens;
-  }
-  ClientToken increment(NodeId node, uint64_t key = 0) {
-    return ask(node, Modification::kIncrement, key);
-  }
-  int64_t answer(ClientToken token) {
-    const auto& outcomes = world.peer(asked_at_.at(token)).outcomes;
-    const auto found = outcomes.find(token);
-    return found == outcomes.end()                  ? kUnanswered
-           : found->second.code == OutcomeCode::kOk ? found->second.integer
-                                                    : kError;
-  }
-
-  /// All that is on the link now. False where that is nothing.
-  bool deliver(NodeId from, NodeId to) {
-    const auto arrivals = std::exchange(links_[{from, to}], {});
-    for (const auto& arrival : arrivals) {
-      arrival();
-    }
-    world.deliver_all();
-    shard(to).wake_clients(world.now);
-    return !arrivals.empty();
-  }
-  /// Until all is still, while no time passes. `hanging` hears nothing.
-  void deliver_all(NodeId hanging = 0) {
-    for (bool any = true; std::exchange(any, false);) {
-      for (NodeId link = 0; link < kNodes * kNodes; ++link) {
-        const NodeId to = link % kNodes + 1;
-        any = (to != hanging && deliver(link / kNodes + 1, to)) || any;
-      }
-    }
-  }
-  void pass_ms(uint64_t ms, NodeId hanging = 0) {
-    world.now.mono_us += ms * 1000;
-    world.now.cluster_ms += ms;
-    for (NodeId node = 1; node <= kNodes; ++node) {
-      if (node != hanging) {
-        shard(node).tick(world.now);
-        shard(node).wake_clients(world.now);
-      }
-    }
-  }
-  Shard& shard(NodeId node) { return world.peer(node).shard(); }
-
-  exchange_test::World world;
-
- private:
-  std::map<ClientToken, NodeId> asked_at_;
-  std::map<std::pair<NodeId, NodeId>, std::deque<std::function<void()>>> links_;
-};
-
 /// Clients at all nodes meet at one fresh key after the other. Each number is answered once.
-void race_for_fresh_keys(LendingCluster& cluster) {
-  constexpr NodeId kNodes = LendingCluster::kNodes;
+void race_for_fresh_keys(SteppedCluster& cluster) {
+  constexpr NodeId kNodes = SteppedCluster::kNodes;
   auto& random = cluster.world.random;
   std::map<uint64_t, std::vector<std::pair<NodeId, ClientToken>>> sent;  // by key
   for (uint64_t ms = 0; ms < 1200; ++ms) {
@@ -124,7 +46,7 @@ void race_for_fresh_keys(LendingCluster& cluster) {
 TEST(LoanRaces, NothingFailsWhereNothingIsBroken) {
   for (uint64_t seed = 1; seed <= 100 && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
-    LendingCluster cluster(seed);
+    SteppedCluster cluster(seed);
     cluster.world.pending_loads_of_100 = seed % 2 * 30;
     race_for_fresh_keys(cluster);
     EXPECT_GT(cluster.shard(2).metrics().key_loans, 0U);
@@ -132,7 +54,7 @@ TEST(LoanRaces, NothingFailsWhereNothingIsBroken) {
   }
 }
 
-class Loans : public testing::Test, public LendingCluster {};
+class Loans : public testing::Test, public SteppedCluster {};
 
 TEST_F(Loans, AKeyThatNobodyElseWantsTakesTwoTrips) {
   int64_t count = 0;

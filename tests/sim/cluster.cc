@@ -218,6 +218,8 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("passed_on", metrics.passed_on_requests);
   probes_.add("loan", metrics.key_loans);
   probes_.add("catch_up", metrics.catch_ups);
+  probes_.add("offer_taken", metrics.one_trip_writes);
+  probes_.add("offer_declined", metrics.one_trip_writes_declined);
   probes_.add("loan_failed", metrics.key_loans_failed);
   probes_.add("filled", metrics.filled_copies);
   probes_.add("exchanged", metrics.exchanges);

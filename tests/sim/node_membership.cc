@@ -239,6 +239,7 @@ void SimNode::install_in_shard(uint8_t shard,
     // The seeds that catch planted bugs are below this, and were found without it.
     config.looks_go_nearest = plan.seed > 3000 || plan.seed % 16 == 0;
     config.borrows_keys = config.looks_go_nearest || plan.seed % 16 == 5;
+    config.offers_writes = config.looks_go_nearest;
     config.told_keys_max = plan.seed % 2 == 0 ? 8 : 1024;  // few: some are dropped
     // Collections count as large long before they are.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;

@@ -121,7 +121,7 @@ class ShardHost final : public ShardPorts {
   Knowledge answer_met(uint32_t key) const;
   Knowledge caught_up_by(StoreToken token, uint32_t key);
   Ghost ghost_of(NodeId to, const Message& message);
-  KeysMet note_proposal(const Proposal& proposal);
+  KeysMet note_proposal(const LookedWrite& proposal);
   uint32_t write_of(uint64_t id);
   uint32_t restamped_dot(uint32_t write) const;
   void note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor);

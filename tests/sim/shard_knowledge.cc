@@ -125,23 +125,24 @@ Knowledge ShardHost::answer_met(uint32_t key) const {
   return step_.key != kNone ? held(key) : join(held(key), read_by_step(key));
 }
 
-/// Its events are met by who holds it, before any copy stores them.
-ShardHost::KeysMet ShardHost::note_proposal(const Proposal& proposal) {
+/// Or an offer. Its events are met by who holds it, before any copy stores them.
+ShardHost::KeysMet ShardHost::note_proposal(const LookedWrite& proposal) {
   KeysMet all;
   for (const RangeEntry& entry : proposal.entries) {
     const uint32_t key = cluster_.key_index(entry.key);
     Knowledge& met = proposed_met_[key];
     State state;
     const bool is_read = decode(entry.key, entry.record, &state);
-    if (is_read && !state.context.covers(proposal.dot)) {  // the transaction only read it
+    const Dot dot = proposal.is_offer ? state.siblings.front().dot : proposal.dot;
+    if (is_read && !state.context.covers(dot)) {  // the transaction only read it
       met = join(join(held(key), read_by_step(key)), met);
-    } else if (is_read && cluster_.oracle().number_of(key, proposal.dot) == kNone) {
+    } else if (is_read && cluster_.oracle().number_of(key, dot) == kNone) {
       StoreCause cause;
       cause.modify = write_of(proposal.id);
       cause.met = join(join(held(key), read_by_step(key)), met);
       cause.shown_before = shown(key, /*by_hints=*/false);
-      state.context.raise(proposal.dot.actor, proposal.dot.stamp);
-      met = cluster_.oracle().stored(key, state, proposal.dot.actor, cause);
+      state.context.raise(dot.actor, dot.stamp);
+      met = cluster_.oracle().stored(key, state, dot.actor, cause);
     }
     all.emplace_back(key, met);
   }
@@ -260,7 +261,10 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
     for (const uint32_t key : looked_at_[{to, looked->id}]) {
       ghost.entries.emplace_back(key, held(key));
     }
-  } else if (const auto* written = std::get_if<LookedWrite>(&message)) {
+  } else if (const auto* written = std::get_if<LookedWrite>(&message);
+             written != nullptr && written->is_offer) {
+    ghost.entries = note_proposal(*written);
+  } else if (written != nullptr) {
     for (const RangeEntry& entry : written->entries) {
       const uint32_t key = cluster_.key_index(entry.key);
       ghost.entries.emplace_back(key, held(key));

@@ -329,5 +329,48 @@ TEST(Modify, ALookNearTheEndMeetsEveryRead) {
   EXPECT_FALSE(node.replied(node.submit(Node::read()))) << "a write from before the end is awaited";
 }
 
+/// Counts until a write is offered, and returns that. `last_look`: the one that opened the streak.
+std::vector<Sent> count_until_offered(Node& node, ClientToken* token, Look* last_look) {
+  State held;
+  for (int count = 0; count < 5; ++count) {
+    *token = node.submit(Node::modify(Modification::kIncrement, 1));
+    for (const Sent& look : node.ports.take<Look>()) {
+      *last_look = *look.as<Look>();
+      node.answer_look(look, {held});
+    }
+    std::vector<Sent> writes = node.ports.take<LookedWrite>();
+    if (writes.at(0).as<LookedWrite>()->is_offer) {
+      return writes;
+    }
+    held = node.state_in(writes.front());
+    node.ack_looked(writes.front());
+    node.pass_ms(5);
+  }
+  return {};
+}
+
+TEST(Modify, AStreakTakesOnlyStampsThatItsLookHasTold) {
+  Node node;
+  ClientToken token = 0;
+  Look look;
+  const Stamp offered = node.state_in(count_until_offered(node, &token, &look).at(0)).floor.stamp;
+  EXPECT_GT(offered, look.dot.stamp - look.gap);
+  EXPECT_LE(offered, look.dot.stamp);
+}
+
+TEST(Modify, AnOfferThatNobodyTookIsNotConfirmedBySendingItAgain) {
+  Node node;
+  ClientToken token = 0;
+  Look look;
+  const std::vector<Sent> offers = count_until_offered(node, &token, &look);
+  node.ack_looked(offers.at(0), AckStatus::kBehind);
+  node.ack_looked(offers.at(1), AckStatus::kFailed);
+  node.pass_ms(50);
+  for (const Sent& again : node.ports.take<LookedWrite>()) {
+    node.ack_looked(again);
+  }
+  EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
 }  // namespace
 }  // namespace kindred
