@@ -18,15 +18,18 @@ option(KINDRED_INLINE_MORE "Give GCC its options for the rooms that every reques
 option(KINDRED_FUZZ "Build libFuzzer targets (clang only)" OFF)
 option(KINDRED_BUG_BANK "Compile the deliberate bugs in (tests only, never a server for users)" OFF)
 set(KINDRED_SANITIZE "" CACHE STRING "Comma-separated sanitizers, such as address,undefined")
-# Saves the address sanitizer's build a fifth of its time; the others show that every file includes what it
-# uses, and their objects are cached from build to build.
+# Saves a second or two for each file. Builds without it show that every file includes what it uses.
 option(KINDRED_PRECOMPILED_HEADERS "Precompile the libraries' most used headers" OFF)
 
 # Objects name their sources from the root, so all checkouts on a machine share one cache.
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 find_program(KINDRED_CCACHE ccache)
 if(KINDRED_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${KINDRED_CCACHE})
+  if(KINDRED_PRECOMPILED_HEADERS AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    # As ccache's manual asks for under "Precompiled headers"; and no file is preprocessed twice.
+    set(kindred_ccache_options CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=1)
+  endif()
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${kindred_ccache_options} ${KINDRED_CCACHE})
 endif()
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror)
@@ -55,8 +58,25 @@ endfunction()
 
 # For rooms that every request passes: it goes through some hundred small functions, and calling one
 # costs as much as what many of them do. So more of them are inlined, also those that other files may
-# call. Loops are short, and not worth vectors.
-set(KINDRED_HOT_OPTIONS -O3 -fvect-cost-model=very-cheap -fno-semantic-interposition -fno-plt)
+# call. Loops are short, and not worth vectors. Profile them with `perf record --call-graph dwarf`.
+if(KINDRED_INLINE_MORE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release")
+  set(KINDRED_HOT_OPTIONS -O3 -fvect-cost-model=very-cheap -fno-semantic-interposition -fno-plt -fomit-frame-pointer)
+endif()
+
+# Most of a file's time goes into its headers, so unity builds join up to 40. In a hot room the first 8 stay
+# by themselves: what is compiled flat there would take in all the rest.
+function(kindred_join name is_hot)
+  set(place 0)
+  if(is_hot)
+    set(place 32)
+  endif()
+  foreach(source ${ARGN})
+    math(EXPR group "${place} / 40")
+    math(EXPR place "${place} + 1")
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+  endforeach()
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
+endfunction()
 
 # kindred_library(NAME SOURCES ... DEPENDS ... [APART ...] [HOT]): one room, one static library, included
 # from the root. Sources in APART are compiled by themselves where others are joined (unity builds):
@@ -66,13 +86,16 @@ function(kindred_library name)
   cmake_parse_arguments(ARG "HOT" "" "SOURCES;DEPENDS;APART" ${ARGN})
   kindred_compile_apart(${ARG_APART})
   add_library(${name} STATIC ${ARG_SOURCES})
+  kindred_join(${name} ${ARG_HOT} ${ARG_SOURCES})
   target_include_directories(${name} PUBLIC ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC ${ARG_DEPENDS})
-  if(ARG_HOT AND KINDRED_INLINE_MORE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    target_compile_options(${name} PRIVATE "$<$<CONFIG:Release>:${KINDRED_HOT_OPTIONS}>")
+  set(headers kindred_precompiled)
+  if(ARG_HOT AND KINDRED_HOT_OPTIONS)
+    target_compile_options(${name} PRIVATE ${KINDRED_HOT_OPTIONS})
+    set(headers kindred_hot_precompiled)
   endif()
   if(KINDRED_PRECOMPILED_HEADERS)
-    target_precompile_headers(${name} REUSE_FROM kindred_precompiled)
+    target_precompile_headers(${name} REUSE_FROM ${headers})
   endif()
 endfunction()
 
@@ -101,10 +124,19 @@ endif()
 
 if(KINDRED_PRECOMPILED_HEADERS)
   file(GENERATE OUTPUT ${PROJECT_BINARY_DIR}/precompiled.cc CONTENT "")
-  set(kindred_headers <algorithm> <array> <cstdint> <functional> <map> <memory> <optional> <span>
-      <string> <string_view> <utility> <vector> <boost/container/small_vector.hpp>)
+  set(kindred_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <deque> <functional>
+      <map> <memory> <mutex> <optional> <random> <set> <span> <string> <string_view> <thread> <unordered_map>
+      <unordered_set> <utility> <variant> <vector> <boost/container/flat_map.hpp> <boost/container/small_vector.hpp>)
+  add_compile_definitions(BOOST_ALL_NO_LIB _FILE_OFFSET_BITS=64)  # some libraries bring these; all must agree
   add_library(kindred_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)
   target_precompile_headers(kindred_precompiled PRIVATE ${kindred_headers})
+  if(KINDRED_HOT_OPTIONS)  # GCC optimises a file by the options of its precompiled header
+    add_library(kindred_hot_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)
+    target_compile_options(kindred_hot_precompiled PRIVATE ${KINDRED_HOT_OPTIONS})
+    target_precompile_headers(kindred_hot_precompiled PRIVATE ${kindred_headers})
+  endif()
+endif()
+if(KINDRED_PRECOMPILED_HEADERS AND KINDRED_TESTS)
   # A program, because those are compiled with other options than libraries.
   add_executable(kindred_test_precompiled ${PROJECT_BINARY_DIR}/precompiled.cc)
   target_link_libraries(kindred_test_precompiled PRIVATE GTest::gmock GTest::gtest_main)

@@ -28,6 +28,13 @@ std::uint64_t prefix_of(std::string_view key) {
   return __builtin_bswap64(bytes);
 }
 
+// Who reads a record checks all of it, and one with a value of 100 bytes lies in up to four lines.
+void prefetch_record(const char* record) {
+  for (std::ptrdiff_t line = 0; line < 4; ++line) {
+    __builtin_prefetch(record + line * kCacheLineBytes);
+  }
+}
+
 // Where `value` would lie among `count` numbers spread evenly from `low` to `high`.
 std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t high,
                         std::size_t count) {
@@ -250,7 +257,7 @@ OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
       lower_bound_near<kEntriesWindow>(guess_entry(position.group, position.chunk, prefix), count,
                                        prefix, [data](std::size_t i) { return data[i].prefix; });
   if (low < count && data[low].prefix == prefix) {
-    __builtin_prefetch(data[low].record + kCacheLineBytes);
+    prefetch_record(data[low].record);
     int order = key.compare(record_key(data[low].record));
     if (order > 0) {
       std::size_t high = count;
@@ -329,9 +336,7 @@ void OrderedIndex::prefetch(std::span<const std::string_view> keys) const {
     position.entry = entry;
     remember(searches[i].prefix, position);
     if (entry < entries.size()) {
-      // Header, key and the value's beginning: half of all blocks straddle a line.
-      __builtin_prefetch(entries[entry].record);
-      __builtin_prefetch(entries[entry].record + kCacheLineBytes);
+      prefetch_record(entries[entry].record);
     }
   }
 }

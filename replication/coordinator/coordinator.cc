@@ -94,8 +94,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
       core_.copies.at(partition).state == CopyState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
   }
-  const PeerSkills skills = core_.shared_skills(partition);
-  if (!skills.has_all() && !can_run(skills, operation)) {
+  if (core_.has_older_nodes() && !can_run(core_.shared_skills(partition), operation)) [[unlikely]] {
     return refuse(origin, OutcomeCode::kMembersTooOld);
   }
   const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);

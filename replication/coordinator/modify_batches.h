@@ -197,6 +197,7 @@ class ModifyBatches {
   void take_offer_back(Batch& batch, Now now);
   void end_offer(Batch& batch, Now now);
   [[nodiscard]] bool store_offered(Batch& batch, HeldKey* held, Now now);
+  void abandon_offer(Batch& batch, Now now);
   void count_offer_acks(Batch& batch, Now now);
 
   // modify_end.cc

@@ -58,7 +58,7 @@ void ModifyBatches::join_streak(Batch& batch, const HeldKey& held, Now now) {
   batch.in_streak = Batch::InStreak::kBefore;
   batch.streak.epoch = batch.epoch;
   batch.streak.since_us = now.mono_us;
-  if (before.told.is_zero() || now.mono_us >= before.since_us + 2 * Streaks::kLastsUs) {
+  if (before.told.is_zero() || now.mono_us >= before.since_us + Streaks::kRecentUs) {
     return;
   }
   if (core_.told(key) != before.told || held.digest() != before.digest) {
@@ -153,10 +153,15 @@ void ModifyBatches::take_offer_back(Batch& batch, Now now) {
   look(batch, 0, now);
 }
 
-/// Another copy holds the write, or may. From here on it is one like any other.
+/// Once another copy has taken it, it is a write like any other. Else it may be computed on what is
+/// long gone, so this copy must not spread it.
 void ModifyBatches::end_offer(Batch& batch, Now now) {
   if (std::exchange(batch.offer.is_ending, true)) {
     return;
+  }
+  if (std::ranges::none_of(batch.offer.answers, has_taken) &&
+      !KINDRED_BUG(offer_confirmed_by_any_ack)) {
+    return abandon_offer(batch, now);
   }
   parts_.loads.load(
       keys_of(batch), now,
@@ -177,42 +182,47 @@ bool ModifyBatches::store_offered(Batch& batch, HeldKey* held, Now now) {
   const RangeEntry entry{batch.keys.front().key.ref(), record.bytes()};
   const LookedWrite write{batch.id,      batch.epoch,          {},
                           batch.written, durability_of(batch), {&entry, 1}};
-  Copy& copy = core_.copies.at(batch.partition());
-  Replica::Incoming incoming;
-  const bool may_store =
-      held != nullptr && copy.state == CopyState::kWhole &&
-      has_kept_writes_of(copy, batch.dot.actor) &&
-      parts_.replica.read_entry(write, 0, entry.key, &incoming, now) == AckStatus::kStored;
-  const StoreStatus status =
-      may_store ? parts_.replica.store_entry(write, 0, entry.key, *held, incoming, batch.id, now)
-                : StoreStatus::kFailed;
-  if (status != StoreStatus::kFailed) {
-    return store(
-        batch, 1, [status](size_t) { return status; }, now);
+  const Copy& copy = core_.copies.at(batch.partition());
+  StoreStatus status = StoreStatus::kFailed;
+  if (held != nullptr && copy.state == CopyState::kWhole &&
+      has_kept_writes_of(copy, batch.dot.actor)) {
+    Replica::Incoming incoming;
+    if (parts_.replica.read_entry(write, 0, entry.key, &incoming, now) == AckStatus::kStored) {
+      status = parts_.replica.store_entry(write, 0, entry.key, *held, incoming, batch.id, now);
+    } else if (incoming.is_flushed) {
+      status = StoreStatus::kDone;  // it came just before the flush
+    }
   }
-  if (copy.actor == batch.dot.actor) {
-    copy.actor = successor_of(copy.actor);  // its next write would cover a version that it lacks
+  if (status == StoreStatus::kFailed) {
+    abandon_offer(batch, now);
+    return false;
   }
-  fail_unknown(batch, now);
-  return false;
+  return store(
+      batch, 1, [status](size_t) { return status; }, now);
 }
 
-/// Where no copy has taken the offer, later acks confirm nothing: the outcome is unknown.
+/// Another copy may hold it, and this one does not.
+void ModifyBatches::abandon_offer(Batch& batch, Now now) {
+  core_.guarded.remove(batch.keys.front().key.hash(), batch.written);
+  batch.offer = {};
+  batch.waiting.clear();
+  if (ActorId& actor = core_.copies.at(batch.partition()).actor; actor == batch.dot.actor) {
+    actor = successor_of(actor);  // its next write would cover a version that it lacks
+  }
+  fail_unknown(batch, now);
+}
+
 void ModifyBatches::count_offer_acks(Batch& batch, Now now) {
+  ++core_.metrics.one_trip_writes;
   const auto answers = std::exchange(batch.offer.answers, {});
+  if (batch.epoch != core_.epoch(batch.partition())) {
+    return on_new_cluster(now);
+  }
+  if (now.mono_us >= batch.deadline_us) {
+    deadlines_.add(batch.id, now.mono_us);  // it has passed during the load
+  }
   for (const Answer& answer : answers) {
     batch.waiting.push_back(answer.first);
-  }
-  if (std::ranges::none_of(answers, has_taken) && !KINDRED_BUG(offer_confirmed_by_any_ack)) {
-    fail_unknown(batch, now);
-  } else {
-    ++core_.metrics.one_trip_writes;
-    if (now.mono_us >= batch.deadline_us) {
-      deadlines_.add(batch.id, now.mono_us);  // it has passed during the load
-    }
-    if (batch.epoch != core_.epoch(batch.partition())) {
-      return on_new_cluster(now);
-    }
   }
   for (const auto& [node, ack] : answers) {
     on_ack(node, ack, now);

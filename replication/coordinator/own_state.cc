@@ -91,7 +91,6 @@ ActorId OwnState::actor(const CoordinatedOp& op) const {
     return true;
   }
   if (may_wait && !guard->is_overdue) {
-    core_.streaks.pause(op.key.hash(), op.started_us);  // or one offer follows the other
     return false;
   }
   own = successor_of(own);

@@ -94,6 +94,7 @@ void Writes::apply(Op& op, const Operation& operation, const LiveMark& before, S
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
   if (!replaces_all && !parts_.own.pass_own_proposal(op, /*may_wait=*/true)) [[unlikely]] {
+    core_.streaks.pause(op.key.hash(), now.mono_us);  // or one offer follows the other
     op.keep(operation);
     return parts_.placing.delay(op, now);
   }

@@ -265,6 +265,7 @@ class ShardCore {
   }
   /// Whether an owner, up or not, is of a version that takes no looks.
   bool has_older_holder(uint16_t partition) const;
+  bool has_older_nodes() const { return !older_nodes_.empty(); }
   /// What all owners in reach know.
   PeerSkills shared_skills(uint16_t partition) const {
     return older_nodes_.empty() ? PeerSkills{} : skills_of_holders(partition);

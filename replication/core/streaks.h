@@ -25,7 +25,10 @@ class Streaks {
  public:
   /// So many writes follow the first.
   static constexpr Stamp kStamps = kStampSpacing - 1;
-  static constexpr uint64_t kLastsUs = 1'000'000;
+  /// Its stamps are as old as its look. Copies take much older ones for late (CopyNews::kLateMs).
+  static constexpr uint64_t kLastsUs = 400'000;
+  /// One begins where the key's last look is no older than this.
+  static constexpr uint64_t kRecentUs = 2 * kLastsUs;
   static constexpr uint64_t kPauseUs = 100'000;
 
   /// Its last write is acknowledged.

@@ -13,7 +13,7 @@ namespace {
 
 constexpr double kLatePhi = 3;
 constexpr double kSilencePhi = 8;
-constexpr uint64_t kPauseUs = 300'000;  // a step later than that: this node itself stood still
+constexpr uint64_t kOwnPauseUs = 300'000;  // a step later than that: this node itself stood still
 constexpr std::size_t kDoubtfulMax = 16;
 
 }  // namespace
@@ -153,7 +153,7 @@ uint64_t Swim::begin_step(uint64_t now_us) {
     next_exchange_us_ = awake_us + random() % config_.exchange_us;
     return awake_us;
   }
-  if (deadline_us_ != kNever && awake_us > deadline_us_ + kPauseUs &&
+  if (deadline_us_ != kNever && awake_us > deadline_us_ + kOwnPauseUs &&
       !KINDRED_BUG(own_pause_blamed)) {
     const uint64_t resumed_us = std::max(deadline_us_, now_us_);
     paused_us_ += awake_us - resumed_us;

@@ -189,7 +189,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
     return store(from, message, keys, {held.data(), held.size()}, now);
   }
   if (status != LoadStatus::kPending) {
-    return fail(from, message.id);
+    return fail(from, message);
   }
   Writing& writing = writes_.make();
   writing.kept.keep(from, message);
@@ -201,7 +201,7 @@ void LookReplica::on_write(NodeId from, const LookedWrite& message, Now now) {
       kept.place(i, of[i]);  // perhaps of another partition by now
     }
     if (later_status != LoadStatus::kLoaded) {
-      fail(kept.from, kept.message().id);
+      fail(kept.from, kept.message());
     } else if (may_store(kept.from, kept.message())) {
       store(kept.from, kept.message(), of, held_then, later);
     }
@@ -291,7 +291,7 @@ ReplicateAck LookReplica::check(NodeId from, const LookedWrite& message) {
       ack.status = AckStatus::kUnclean;
       ack.round = copy.mark.round;
     } else if (!core_.takes_writes() && !KINDRED_BUG(full_disk_acks)) {
-      ack.status = AckStatus::kFailed;
+      ack.status = unable_status(message);
     } else if (writes_.size() >= kWritesMax) {
       ack.status = AckStatus::kOverloaded;
     }
@@ -332,7 +332,8 @@ void LookReplica::store(NodeId from, const LookedWrite& message, KeyLoads::Keys 
                      ? AckStatus::kOutrun
                      : replica_.read_entry(message, i, keys[i], &incoming[i], now);
     if (message.is_offer && ack.status == AckStatus::kStored &&
-        !confirms(held[i], incoming[i].state)) {
+        (!confirms(held[i], incoming[i].state) ||
+         replica_.held_status(keys[i].partition) != AckStatus::kStored)) {
       ack.status = AckStatus::kOutrun;
     }
     if (ack.status == AckStatus::kOutrun &&

@@ -80,10 +80,14 @@ class LookReplica {
       core_.ports.send(to, ack);
     }
   }
-  void fail(NodeId to, MessageId id) {
+  /// Where the engine was not even given the write. kFailed would leave an offer in doubt.
+  static AckStatus unable_status(const LookedWrite& write) {
+    return write.is_offer ? AckStatus::kOverloaded : AckStatus::kFailed;
+  }
+  void fail(NodeId to, const LookedWrite& write) {
     ReplicateAck ack;
-    ack.id = id;
-    ack.status = AckStatus::kFailed;
+    ack.id = write.id;
+    ack.status = unable_status(write);
     acknowledge(to, ack);
   }
 

@@ -9,9 +9,10 @@ namespace kindred {
 
 namespace {
 
+using What = ElementRequest::What;
+
 /// Not of those that make events: each of these tells whether it emptied the key.
 bool decode_pop(const Operation& operation, ElementRequest* request, SortedRange* range) {
-  using What = ElementRequest::What;
   const What what = element_write_of(operation).value_or(ElementWriteHead{}).what;
   if ((what != What::kPop && what != What::kTake && what != What::kTakeRange) ||
       operation.has_flag(op_flag::kWantEffects) ||

@@ -15,7 +15,7 @@ namespace kindred {
 namespace {
 
 enum QuestionFlag : uint8_t { kIsInBits = 1, kIsEndGiven = 2, kIsSetWanted = 4, kAllFlags = 7 };
-constexpr size_t kHeadBytes = 2 + 2 * sizeof(int64_t);
+constexpr size_t kReadHeadBytes = 2 + 2 * sizeof(int64_t);
 /// The longest string that Redis keeps beside its header.
 constexpr size_t kEmbeddedBytesMax = 44;
 
@@ -127,7 +127,7 @@ void tell(Outcome* outcome, std::string_view value) {
 }  // namespace
 
 std::string encode_question(const StringQuestion& question) {
-  std::string bytes(kHeadBytes, '\0');
+  std::string bytes(kReadHeadBytes, '\0');
   bytes[0] = static_cast<char>(question.what);
   bytes[1] = static_cast<char>((question.is_in_bits ? kIsInBits : 0) |
                                (question.is_end_given ? kIsEndGiven : 0) |
@@ -138,7 +138,8 @@ std::string encode_question(const StringQuestion& question) {
 }
 
 bool decode_question(std::string_view bytes, StringQuestion* question) {
-  if (bytes.size() < kHeadBytes || bytes[0] < static_cast<char>(StringQuestion::What::kLength) ||
+  if (bytes.size() < kReadHeadBytes ||
+      bytes[0] < static_cast<char>(StringQuestion::What::kLength) ||
       bytes[0] > static_cast<char>(StringQuestion::What::kDistinct) ||
       static_cast<uint8_t>(bytes[1]) > kAllFlags) {
     return false;
@@ -149,7 +150,7 @@ bool decode_question(std::string_view bytes, StringQuestion* question) {
   question->is_set_wanted = (bytes[1] & kIsSetWanted) != 0;
   std::memcpy(&question->first, &bytes[2], sizeof(question->first));
   std::memcpy(&question->last, &bytes[2 + sizeof(question->first)], sizeof(question->last));
-  question->program = bytes.substr(kHeadBytes);
+  question->program = bytes.substr(kReadHeadBytes);
   return true;
 }
 

@@ -75,6 +75,7 @@ struct Config {
   uint64_t hint_bytes_per_s = 16ULL << 20;
   uint64_t background_bytes_per_s = 64ULL << 20;
   uint64_t large_value_bytes_per_s = 24ULL << 20;
+  uint64_t batch_delay_us = 500;
   uint64_t background_p99_target_us = 0;
   uint64_t tombstone_grace_ms = 86'400'000;
   uint32_t anti_entropy_interval_ms = 10'000;  // 0: never

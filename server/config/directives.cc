@@ -283,6 +283,10 @@ constexpr Directive kDirectives[] = {
      "How much of values above 16 MB a node receives from clients and sends in a second, and how much it "
      "writes, as long as it serves other requests too. 0: no limit.",
      set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
+    {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
+     "With a dozen busy clients or more, a worker waits up to so long while their requests keep coming, "
+     "so that these share messages and syncs. 0: never.",
+     set_number<&Config::batch_delay_us, 0, 10'000>, print_number<&Config::batch_delay_us>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
      "How long a request waits for its quorum.",
      set_number<&Config::request_timeout_ms, 1, 3'600'000>, print_number<&Config::request_timeout_ms>},

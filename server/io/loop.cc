@@ -6,6 +6,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <thread>
 #include <utility>
 
 namespace kindred {
@@ -76,23 +77,44 @@ uint64_t Loop::unix_ms() {
 struct TurnEnd::Handles {
   uv_prepare_t prepare;
   uv_check_t check;
+  uv_idle_t idle;  // while it is active, the loop does not wait
   std::function<void()> callback;
-  int open = 2;
+  bool naps = false;
+  int open = 3;
+
+  void before_wait() {
+    if (!naps) {
+      callback();
+    }
+    if (naps) {
+      std::this_thread::sleep_for(std::chrono::microseconds(5));  // the kernel's slack adds 50
+      must(uv_idle_start(&idle, [](uv_idle_t*) {}), "uv_idle_start");
+    }
+  }
+  void after_wait() {
+    if (std::exchange(naps, false)) {
+      uv_idle_stop(&idle);
+    }
+    callback();
+  }
 };
 
 TurnEnd::TurnEnd(Loop& loop, std::function<void()> callback) : handles_(new Handles) {
   handles_->callback = std::move(callback);
   handles_->prepare.data = handles_;
   handles_->check.data = handles_;
+  handles_->idle.data = handles_;
+  must(uv_idle_init(loop.raw(), &handles_->idle), "uv_idle_init");
   must(uv_prepare_init(loop.raw(), &handles_->prepare), "uv_prepare_init");
   must(uv_check_init(loop.raw(), &handles_->check), "uv_check_init");
   must(uv_prepare_start(
            &handles_->prepare,
-           [](uv_prepare_t* handle) { static_cast<Handles*>(handle->data)->callback(); }),
+           [](uv_prepare_t* handle) { static_cast<Handles*>(handle->data)->before_wait(); }),
        "uv_prepare_start");
-  must(uv_check_start(&handles_->check,
-                      [](uv_check_t* handle) { static_cast<Handles*>(handle->data)->callback(); }),
-       "uv_check_start");
+  must(
+      uv_check_start(&handles_->check,
+                     [](uv_check_t* handle) { static_cast<Handles*>(handle->data)->after_wait(); }),
+      "uv_check_start");
 }
 
 TurnEnd::~TurnEnd() {
@@ -104,6 +126,11 @@ TurnEnd::~TurnEnd() {
   };
   uv_close(reinterpret_cast<uv_handle_t*>(&handles_->prepare), closed);
   uv_close(reinterpret_cast<uv_handle_t*>(&handles_->check), closed);
+  uv_close(reinterpret_cast<uv_handle_t*>(&handles_->idle), closed);
+}
+
+void TurnEnd::nap() {
+  handles_->naps = true;
 }
 
 struct Timer::Handle {

@@ -43,6 +43,10 @@ class TurnEnd {
   TurnEnd(const TurnEnd&) = delete;
   TurnEnd& operator=(const TurnEnd&) = delete;
 
+  /// From the callback. In place of its next wait the loop sleeps for some 60 microseconds, from
+  /// which nothing wakes it. Then it serves what has come, and calls back.
+  void nap();
+
  private:
   struct Handles;
   Handles* handles_;

@@ -17,9 +17,9 @@ constexpr size_t kFunctionBytesMin = 3;
 /// What is told of a name beside its stamp.
 enum class Told : uint8_t { kNothing = 0, kDeleted = 1, kLibrary = 2 };
 
-constexpr bool ScriptFlags::*kFlags[] = {&ScriptFlags::no_writes, &ScriptFlags::allow_oom,
-                                         &ScriptFlags::allow_stale, &ScriptFlags::no_cluster,
-                                         &ScriptFlags::allow_cross_slot_keys};
+constexpr bool ScriptFlags::*kFlagsByBit[] = {&ScriptFlags::no_writes, &ScriptFlags::allow_oom,
+                                              &ScriptFlags::allow_stale, &ScriptFlags::no_cluster,
+                                              &ScriptFlags::allow_cross_slot_keys};
 
 void write_stamp(ByteWriter& writer, const LibraryStamp& stamp) {
   writer.u64(stamp.ms);
@@ -34,8 +34,8 @@ LibraryStamp read_stamp(ByteReader& reader) {
 void write_function(ByteWriter& writer, const LibraryFunction& function) {
   writer.sized(function.name);
   uint8_t bits = 0;
-  for (size_t i = 0; i < std::size(kFlags); ++i) {
-    bits |= static_cast<uint8_t>((function.flags.*kFlags[i] ? 1 : 0) << i);
+  for (size_t i = 0; i < std::size(kFlagsByBit); ++i) {
+    bits |= static_cast<uint8_t>((function.flags.*kFlagsByBit[i] ? 1 : 0) << i);
   }
   writer.u8(bits);
   writer.boolean(function.description.has_value());
@@ -49,8 +49,8 @@ LibraryFunction read_function(ByteReader& reader) {
   function.name = reader.sized();
   const uint8_t bits = reader.u8();
   function.flags.are_given = true;
-  for (size_t i = 0; i < std::size(kFlags); ++i) {
-    function.flags.*kFlags[i] = (bits >> i & 1) != 0;
+  for (size_t i = 0; i < std::size(kFlagsByBit); ++i) {
+    function.flags.*kFlagsByBit[i] = (bits >> i & 1) != 0;
   }
   if (reader.boolean()) {
     function.description = reader.sized();

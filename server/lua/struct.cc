@@ -153,7 +153,7 @@ uint64_t bits_of(lua_Number number) {
   return static_cast<uint64_t>(fits ? static_cast<int64_t>(number) : INT64_MIN);
 }
 
-int pack(lua_State* lua) {
+int struct_pack(lua_State* lua) {
   Format format(lua, luaL_checkstring(lua, 1));
   lua_pushnil(lua);  // between the arguments and the buffer
   luaL_Buffer out;
@@ -207,7 +207,7 @@ void push_number(lua_State* lua, const Item& item, uint64_t bits) {
   }
 }
 
-int unpack(lua_State* lua) {
+int struct_unpack(lua_State* lua) {
   Format format(lua, luaL_checkstring(lua, 1));
   size_t length = 0;
   const char* bytes = luaL_checklstring(lua, 2, &length);
@@ -272,7 +272,7 @@ int size(lua_State* lua) {
 
 void open_struct(lua_State* lua) {
   constexpr luaL_Reg kFunctions[] = {
-      {"pack", pack}, {"unpack", unpack}, {"size", size}, {nullptr, nullptr}};
+      {"pack", struct_pack}, {"unpack", struct_unpack}, {"size", size}, {nullptr, nullptr}};
   lua_newtable(lua);
   luaL_register(lua, nullptr, kFunctions);
 }

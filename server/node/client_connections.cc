@@ -26,11 +26,13 @@ struct ClientConnections::Client final : TcpHandler {
   void received(size_t bytes) override {
     session->commit(bytes);
     owner.before_commands_();
+    const uint64_t now_us = owner.hub_.service().mono_us();
+    owner.batch_delay_.note_read(in_batches, now_us);
     session->process();
     if (session->arriving_value_bytes() >= LargePace::kValueBytesMin) {
       owner.pause(*this, bytes);
     } else {
-      owner.pace_.note_small_request(owner.hub_.service().mono_us());
+      owner.pace_.note_small_request(now_us);
     }
     // A session that waits holds views of its buffer: nothing may be read into it.
     // After a long read it is others' turn; update() lets it go on.
@@ -56,6 +58,7 @@ struct ClientConnections::Client final : TcpHandler {
   size_t piece_bytes = 0;  // of a very large value, since the last pause
   size_t ahead_bytes = 0;  // sent to a stranger since it last had no command waiting
   bool is_paused = false;
+  BatchDelay::Client in_batches;
 };
 
 ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
@@ -160,6 +163,7 @@ void ClientConnections::send_output(Client& client) {
       return;
     }
     session.consumed(taken);
+    batch_delay_.note_answered(client.in_batches);
     if (is_paced) {
       pause(client, taken);
     }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/io/tcp.h"
+#include "server/node/batch_delay.h"
 #include "server/node/large_pace.h"
 #include "server/session/hub.h"
 #include "server/tls/tls_context.h"
@@ -40,6 +41,7 @@ class ClientConnections {
   /// Lets go of clients that since before `cluster_ms` have neither said nor taken anything and
   /// wait for no answer.
   void close_idle(uint64_t cluster_ms);
+  BatchDelay& batch_delay() { return batch_delay_; }
   size_t count() const { return open_count_; }
 
  private:
@@ -67,6 +69,7 @@ class ClientConnections {
   std::vector<SessionId> paused_;  // between two pieces of a very large value
   uint64_t pause_ms_ = 0;          // of the last of them
   Timer pause_end_;
+  BatchDelay batch_delay_;
   size_t open_count_ = 0;
   bool stopping_ = false;
 };

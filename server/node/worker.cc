@@ -526,6 +526,10 @@ void Worker::handle(Errand& errand) {
 // Steps that storage answers set off, replies that let sessions go on, and commands that these then
 // run feed each other: around until all is still. What goes out leaves in one write each.
 void Worker::end_turn() {
+  const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);
+  if (waits) {
+    turn_end_.nap();
+  }
   bool again = true;
   while (again) {
     again = false;
@@ -538,14 +542,16 @@ void Worker::end_turn() {
     hub_.resume();
     if (driver_) {
       again = driver_->shard().wake_clients(now_) || again;
-      driver_->flush();
+      if (!waits) {
+        driver_->flush();
+      }
     }
     again = clients_.pump() || again;
   }
   if (is_progress_due_) {
     tell_progress();
   }
-  for (size_t worker = 0; worker < outboxes_.size(); ++worker) {
+  for (size_t worker = 0; worker < outboxes_.size() && !waits; ++worker) {
     if (!outboxes_[worker].empty()) {
       workers_[worker]->mailbox_.post(&outboxes_[worker]);
     }

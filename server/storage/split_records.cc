@@ -146,11 +146,16 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
   return status;
 }
 
-Status SplitRecords::put(std::string_view key, std::string_view value,
-                         plugins::Durability durability) {
+[[gnu::flatten]] Status SplitRecords::put(std::string_view key, std::string_view value,
+                                          plugins::Durability durability) {
   if (split_count() == 0 && !has_garbage() && !is_in_parts(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }
+  return put_among_split(key, value, durability);
+}
+
+[[gnu::noinline]] Status SplitRecords::put_among_split(std::string_view key, std::string_view value,
+                                                       plugins::Durability durability) {
   if (value.size() >= kLargeValueBytes && !is_in_parts(key, value)) {
     std::unique_lock lock(mutex_);
     if (!is_known(key)) {

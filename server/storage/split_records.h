@@ -101,6 +101,8 @@ class SplitRecords final : public plugins::Engine {
   /// `written`: how many records of the engine the batch came to.
   plugins::Status write(const plugins::WriteBatch& batch, plugins::Durability durability,
                         size_t* written);
+  plugins::Status put_among_split(std::string_view key, std::string_view value,
+                                  plugins::Durability durability);
   plugins::Status rewrite(const plugins::WriteBatch& batch, plugins::Durability durability,
                           size_t* written);
   plugins::Status assemble(std::string_view key, std::string* value);

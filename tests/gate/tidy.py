@@ -1,7 +1,7 @@
 """clang-tidy over the product's sources, skipping what was clean with the same bytes before.
 
 Nearly all of its time goes into the standard library's headers, so it looks at sources joined as builds join
-them: eight take as long as one. Each source is parsed by itself too, which shows that it includes what it
+them: a room takes little longer than one. Each source is parsed by itself too, which shows that it includes what it
 uses.
 
 What makes a result: the source's own bytes, those of the project's headers that it includes, over others

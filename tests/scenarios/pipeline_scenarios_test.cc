@@ -116,6 +116,7 @@ class PipelinedCluster {
       }
     }
     world_.deliver_all();
+    ++world_.now.mono_us;  // what is sent from here on is in other frames
     for (NodeId node = 1; node <= kNodes; ++node) {
       if (hangs(node)) {
         continue;

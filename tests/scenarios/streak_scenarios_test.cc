@@ -117,6 +117,12 @@ TEST_F(Offers, AreComputedAgainAfterARemovalThatTheirNodeHasMissed) {
   EXPECT_EQ(finish(increment(1)), 1);
 }
 
+TEST_F(Offers, OneThatNobodyTookBringsNothingBack) {
+  write_unheard(removal());
+  EXPECT_EQ(finish(increment(1), /*hanging=*/3), kError);
+  EXPECT_EQ(finish(increment(1)), 1);
+}
+
 TEST_F(Offers, WhatWritesNothingLooks) {
   write_unheard(plain(OpKind::kSet, "0"));
   EXPECT_EQ(finish(ask(1, Modification::kIncrement, 0, INT64_MAX)), INT64_MAX);

@@ -358,6 +358,16 @@ TEST(Modify, AStreakTakesOnlyStampsThatItsLookHasTold) {
   EXPECT_LE(offered, look.dot.stamp);
 }
 
+TEST(Modify, AnOfferThatWasTakenJustBeforeAFlushSucceeds) {
+  Node node;
+  ClientToken token = 0;
+  Look look;
+  const std::vector<Sent> offers = count_until_offered(node, &token, &look);
+  node.install(CopyState::kWhole, stamp_ms_from(node.now, 1));
+  node.ack_looked(offers.at(0));
+  EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
+}
+
 TEST(Modify, AnOfferThatNobodyTookIsNotConfirmedBySendingItAgain) {
   Node node;
   ClientToken token = 0;

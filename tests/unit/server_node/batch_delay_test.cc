@@ -1,0 +1,68 @@
+#include "server/node/batch_delay.h"
+
+#include <gtest/gtest.h>
+
+#include <array>
+
+namespace kindred {
+namespace {
+
+class BatchDelayTest : public testing::Test {
+ protected:
+  /// So many clients send a request in one turn. Whether the worker waits then.
+  bool turn(size_t clients, uint64_t delay_us_max = 500) {
+    for (size_t i = 0; i < clients; ++i) {
+      delay_.note_read(clients_[i], now_us_);
+    }
+    return delay_.waits_for_more(now_us_, delay_us_max);
+  }
+  void period_with_busy(size_t clients) {
+    turn(clients);
+    turn(0);
+    now_us_ += BatchDelay::kPeriodUs;
+  }
+
+  BatchDelay delay_;
+  std::array<BatchDelay::Client, 100> clients_{};
+  uint64_t now_us_ = 0;
+};
+
+TEST_F(BatchDelayTest, WaitsForHalfOfTheBusyClients) {
+  period_with_busy(50);
+  EXPECT_TRUE(turn(12));
+  EXPECT_TRUE(turn(12));
+  EXPECT_FALSE(turn(1));
+  EXPECT_TRUE(turn(1));
+}
+
+TEST_F(BatchDelayTest, EndsWhenNothingComesOrTheTimeIsOver) {
+  period_with_busy(50);
+  EXPECT_TRUE(turn(1));
+  EXPECT_FALSE(turn(0));
+  EXPECT_TRUE(turn(1));
+  now_us_ += 500;
+  EXPECT_FALSE(turn(1));
+  EXPECT_FALSE(turn(1, /*delay_us_max=*/0));
+}
+
+TEST_F(BatchDelayTest, FewClientsNeverWait) {
+  period_with_busy(BatchDelay::kBusyClientsMin - 1);
+  EXPECT_FALSE(turn(1));
+}
+
+TEST_F(BatchDelayTest, NorDoManyThatComeOneAfterTheOther) {
+  for (BatchDelay::Client& client : clients_) {
+    delay_.note_read(client, now_us_ += BatchDelay::kPeriodUs / 40);
+    EXPECT_FALSE(delay_.waits_for_more(now_us_, 500));
+    delay_.note_answered(client);
+  }
+}
+
+TEST_F(BatchDelayTest, ClientsThatWaitForKeysAreSoonForgotten) {
+  period_with_busy(50);
+  period_with_busy(1);
+  EXPECT_FALSE(turn(1));
+}
+
+}  // namespace
+}  // namespace kindred
