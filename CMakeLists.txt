@@ -127,6 +127,8 @@ if(KINDRED_PRECOMPILED_HEADERS)
   set(kindred_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <deque> <functional>
       <map> <memory> <mutex> <optional> <random> <set> <span> <string> <string_view> <thread> <unordered_map>
       <unordered_set> <utility> <variant> <vector> <boost/container/flat_map.hpp> <boost/container/small_vector.hpp>)
+  # With them GCC 12 sees overflows in std::string's operator+ that are none. Other builds still warn.
+  add_compile_options("$<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds;-Wno-restrict;-Wno-stringop-overflow;-Wno-stringop-overread>")
   add_compile_definitions(BOOST_ALL_NO_LIB _FILE_OFFSET_BITS=64)  # some libraries bring these; all must agree
   add_library(kindred_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)
   target_precompile_headers(kindred_precompiled PRIVATE ${kindred_headers})

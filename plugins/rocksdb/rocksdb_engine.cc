@@ -223,7 +223,7 @@ class RocksdbEngine : public Engine {
 
  private:
   static constexpr const char* kGone = "the database could not be opened again";
-  static Status gone() { return Status(StatusCode::kIoError, "rocksdb: " + std::string(kGone)); }
+  static Status gone() { return Status(StatusCode::kIoError, std::string("rocksdb: ") + kGone); }
 
   // Once RocksDB failed to write it refuses all that follows, most kinds of failures for good, and
   // after a lack of space until more is free than a small device has. Opening it anew is the one

@@ -182,10 +182,18 @@ void ModifyBatches::drop(CoordinatedOp& request, Now now) {
   start_ready(now);
 }
 
+bool ModifyBatches::let_begin(Now now) {
+  if (!std::exchange(is_holding_, false) || ready_.empty()) {
+    return false;
+  }
+  start_ready(now);
+  return true;
+}
+
 /// In a loop, not by recursion: each may end at once and let the next begin. Writes of large
 /// collections, one after the other, let others have a turn between them.
 void ModifyBatches::start_ready(Now now) {
-  if (is_starting_) {
+  if (is_starting_ || is_holding_) {
     return;
   }
   is_starting_ = true;

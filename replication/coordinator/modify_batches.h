@@ -62,7 +62,11 @@ class ModifyBatches {
   void on_new_partitions();
   void on_long_load(Now now);
   void tick(Now now);
-  bool idle() const { return table_.size() == 0 && reserved_until_us_.empty(); }
+  /// Until let_begin(), requests only take their places in the queues of their keys.
+  void hold() { is_holding_ = true; }
+  /// False where nothing was held.
+  bool let_begin(Now now);
+  bool idle() const { return table_.size() == 0 && reserved_until_us_.empty() && ready_.empty(); }
   /// The first request of the batch, null where it has ended.
   const CoordinatedOp* first_request(uint64_t batch_id);
   bool is_writing(uint16_t partition) const;
@@ -223,6 +227,7 @@ class ModifyBatches {
   NodeId last_asked_ = 0;
   uint64_t met_until_us_ = 0;  // see ask_nearest()
   bool is_starting_ = false;
+  bool is_holding_ = false;
   size_t written_bytes_ = 0;  // since the last tick; see kWrittenInTurnMax
 };
 

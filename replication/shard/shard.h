@@ -66,6 +66,15 @@ class Shard {
   /// Whether the peer knows looks. Nodes of the version before don't: while an owner is one of
   /// them, the others leave read-modify-writes of its keys to it. Unless told, each does.
   void set_skills(NodeId peer, PeerSkills skills) { core_.set_skills(peer, skills); }
+  /// More requests are about to come, and nothing leaves before them. So no batch of
+  /// read-modify-writes begins until begin_batches(): the first request of a key would go alone.
+  void hold_batches() {
+    if (core_.has_cluster() && cluster().members.size() > 1) {
+      coordinator_.batches().hold();
+    }
+  }
+  /// False where none had waited.
+  bool begin_batches(Now now) { return coordinator_.batches().let_begin(now); }
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.
   void drain() { core_.draining = true; }
   /// Whether writes may still come whose requests are answered: hints, or votes that are overdue.

@@ -39,11 +39,13 @@ class BatchDelay {
     client.busy_in = 0;
   }
 
+  bool has_many_clients() const { return most_busy_before_ >= kBusyClientsMin; }
+
   /// At a turn's end. True as long as each turn brings more, until half of the busy clients have
   /// spoken, so that the other half is being served meanwhile; or until the first has waited for
   /// `delay_us_max`. After false the next batch begins.
   bool waits_for_more(uint64_t now_us, uint64_t delay_us_max) {
-    const bool waits = reads_ > reads_before_ && most_busy_before_ >= kBusyClientsMin &&
+    const bool waits = reads_ > reads_before_ && has_many_clients() &&
                        reads_ < std::min(most_busy_before_ / 2, kReadsMax) &&
                        now_us < first_read_us_ + delay_us_max;
     reads_before_ = reads_ = waits ? reads_ : 0;

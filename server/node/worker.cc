@@ -541,12 +541,16 @@ void Worker::end_turn() {
     }
     hub_.resume();
     if (driver_) {
+      again = (!waits && driver_->shard().begin_batches(now_)) || again;
       again = driver_->shard().wake_clients(now_) || again;
       if (!waits) {
         driver_->flush();
       }
     }
     again = clients_.pump() || again;
+  }
+  if (driver_ && clients_.batch_delay().has_many_clients() && config_->batch_delay_us != 0) {
+    driver_->shard().hold_batches();
   }
   if (is_progress_due_) {
     tell_progress();

@@ -25,7 +25,8 @@ class PipelinedCluster {
     bool frames_split = false;  // what was sent in one turn may arrive in two
   };
 
-  PipelinedCluster(uint64_t seed, Harm harm) : world_(seed, kNodes, 3), harm_(harm) {
+  PipelinedCluster(uint64_t seed, Harm harm)
+      : world_(seed, kNodes, 3), harm_(harm), is_busy_(seed % 2 == 0) {
     world_.carry = [this](NodeId from, NodeId to, std::function<void()> arrival) {
       links_[{from, to}].push_back(std::move(arrival));
     };
@@ -126,7 +127,11 @@ class PipelinedCluster {
         world_.install_document(world_.peer(node));
       }
       shard.tick(world_.now);
+      shard.begin_batches(world_.now);
       shard.wake_clients(world_.now);
+      if (is_busy_) {
+        shard.hold_batches();
+      }
     }
   }
 
@@ -167,6 +172,7 @@ class PipelinedCluster {
 
   exchange_test::World world_;
   const Harm harm_;
+  const bool is_busy_;  // as workers with many clients are
   std::vector<Client> clients_;
   std::vector<NodeId> owners_ = {1, 2, 3};
   std::map<std::pair<NodeId, NodeId>, std::deque<std::function<void()>>> links_;

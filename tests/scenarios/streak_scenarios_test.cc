@@ -176,6 +176,16 @@ TEST_F(Offers, OneThatComesTwiceCountsOnce) {
   EXPECT_EQ(finish(token), 6);
 }
 
+TEST_F(Offers, TakeAllRequestsThatWereHeld) {
+  const uint64_t before = shard(1).metrics().one_trip_writes;
+  shard(1).hold_batches();
+  increment(1);
+  const ClientToken last = increment(1);
+  EXPECT_TRUE(shard(1).begin_batches(world.now));
+  EXPECT_EQ(finish(last), 7);
+  EXPECT_EQ(shard(1).metrics().one_trip_writes, before + 1);
+}
+
 TEST_F(Offers, LetAPutOfTheirNodeHaveItsTurn) {
   increment(1);
   const ClientToken put = submit(1, plain(OpKind::kPut, "100"), /*connection=*/2);
