@@ -42,6 +42,11 @@ bool may_be_large(const Message& message) {
          !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
 }
 
+bool is_change(const Message& message) {
+  const auto* write = std::get_if<LookedWrite>(&message);
+  return write != nullptr && !write->follows.empty();
+}
+
 }  // namespace
 
 ShardDriver::ShardDriver(const ShardConfig& config, NodeId self, StateStore& store,
@@ -76,6 +81,9 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
     if (!reads_a_key(*message)) {
       if (!ahead_.empty()) {
         receive_ahead(from, now);
+      }
+      if (is_change(*message)) {
+        has_urgent_work_ = true;
       }
       shard_.receive(from, *message, now);
       continue;
@@ -119,6 +127,7 @@ void ShardDriver::flush() {
   }
   store_.flush();
   large_key_hash_ = 0;
+  has_urgent_work_ = false;
 }
 
 void ShardDriver::finish_frame(PeerOutput& output) {
@@ -212,6 +221,9 @@ void ShardDriver::quarantine(const KeyRef& key) {
 [[gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
+  }
+  if (is_change(message)) {
+    has_urgent_work_ = true;
   }
   if (may_be_large(message)) [[unlikely]] {
     return send_large(to, message);

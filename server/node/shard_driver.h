@@ -72,6 +72,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   bool deliver_storage();
   /// Sends what the steps of this turn gathered: storage batch and peer frames.
   void flush();
+  /// Whether a change of a large collection waits for flush(). All of its key's clients wait too.
+  bool has_urgent_work() const { return has_urgent_work_; }
 
   /// Whom to tell, every LargeWork::kTellUs, that large requests of theirs go on.
   LargeWork& large_work() { return large_work_; }
@@ -197,6 +199,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   std::string change_;
   LargeRecords& large_records_;  // the store's
   uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
+  bool has_urgent_work_ = false;
   LargeWork large_work_;
   std::vector<StoreToken> waiting_scans_;
   uint64_t dropped_messages_ = 0;

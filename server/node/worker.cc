@@ -543,7 +543,7 @@ void Worker::end_turn() {
     if (driver_) {
       again = (!waits && driver_->shard().begin_batches(now_)) || again;
       again = driver_->shard().wake_clients(now_) || again;
-      if (!waits) {
+      if (!waits || driver_->has_urgent_work()) {
         driver_->flush();
       }
     }

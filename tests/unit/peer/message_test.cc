@@ -435,6 +435,15 @@ TEST_F(MessageTest, ProposalsAndVotes) {
   EXPECT_TRUE(passed<LookedWrite>(2).is_agreed);
 }
 
+TEST_F(MessageTest, Offers) {
+  LookedWrite write{25, 300, {}, {70, 4}, Durability::kSynced, written_};
+  messages_ = {write};
+  write.is_offer = true;
+  messages_.emplace_back(write);
+  EXPECT_FALSE(passed<LookedWrite>(0).is_offer);
+  EXPECT_TRUE(passed<LookedWrite>(1).is_offer);
+}
+
 TEST_F(MessageTest, Differences) {
   const KeyRef key = written_.front().key;
   messages_ = {DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
