@@ -21,7 +21,8 @@ set(KINDRED_SANITIZE "" CACHE STRING "Comma-separated sanitizers, such as addres
 # Saves a second or two for each file. Builds without it show that every file includes what it uses.
 option(KINDRED_PRECOMPILED_HEADERS "Precompile the libraries' most used headers" OFF)
 
-# Objects name their sources from the root, so all checkouts on a machine share one cache.
+# Objects name their sources from the root, so all checkouts on a machine share one cache; but not for what GCC
+# builds on precompiled headers.
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 find_program(KINDRED_CCACHE ccache)
 if(KINDRED_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
@@ -33,7 +34,7 @@ if(KINDRED_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
 endif()
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror)
-# Release keeps assertions of invariants (KINDRED_ASSERT) and frame pointers for profilers.
+# Release keeps assertions of invariants (KINDRED_ASSERT) and, but for hot rooms, frame pointers for profilers.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-omit-frame-pointer -DNDEBUG")
 if(KINDRED_SANITIZE)
   add_compile_options(-fsanitize=${KINDRED_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
@@ -127,7 +128,7 @@ if(KINDRED_PRECOMPILED_HEADERS)
   set(kindred_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <deque> <functional>
       <map> <memory> <mutex> <optional> <random> <set> <span> <string> <string_view> <thread> <unordered_map>
       <unordered_set> <utility> <variant> <vector> <boost/container/flat_map.hpp> <boost/container/small_vector.hpp>)
-  # With them GCC 12 sees overflows in std::string's operator+ that are none. Other builds still warn.
+  # With them GCC 12 sees overflows in std::string's operator+ that are none. The address sanitizer finds real ones.
   add_compile_options("$<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds;-Wno-restrict;-Wno-stringop-overflow;-Wno-stringop-overread>")
   add_compile_definitions(BOOST_ALL_NO_LIB _FILE_OFFSET_BITS=64)  # some libraries bring these; all must agree
   add_library(kindred_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)

@@ -555,7 +555,7 @@ void Worker::end_turn() {
   if (is_progress_due_) {
     tell_progress();
   }
-  for (size_t worker = 0; worker < outboxes_.size() && !waits; ++worker) {
+  for (size_t worker = 0; worker < outboxes_.size(); ++worker) {
     if (!outboxes_[worker].empty()) {
       workers_[worker]->mailbox_.post(&outboxes_[worker]);
     }
