@@ -26,18 +26,11 @@ bool are_of_one_partition(KeyLoads::Keys keys) {
   });
 }
 
-/// Whether a look at this copy would have shown the offer's sender nothing new. A removal by
-/// context leaves no dot: it shows in the lack of the version that the offer was computed on.
+/// Whether a look at this copy would have shown the offer's sender nothing new.
 bool confirms(const HeldKey& held, const State& offered) {
-  if (held.large != nullptr || offered.siblings.size() != 1) {
-    return false;
-  }
-  const Dot& dot = offered.siblings.front().dot;
-  const Dot before{dot.stamp - 1, dot.actor};
-  const bool is_removed = held.state.context.covers(before) &&
-                          std::ranges::count(held.state.siblings, before, &Sibling::dot) == 0;
-  return (includes(offered, held.state) || KINDRED_BUG(offer_hides_writes)) &&
-         (!is_removed || KINDRED_BUG(offer_hides_removal));
+  return held.large == nullptr &&
+         (includes(offered, held.state) || KINDRED_BUG(offer_hides_writes) ||
+          (KINDRED_BUG(offer_hides_removal) && held.state.siblings.empty()));
 }
 
 }  // namespace

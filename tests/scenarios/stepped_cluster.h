@@ -60,19 +60,14 @@ class SteppedCluster {
     shard(to).wake_clients(world.now);
     return !arrivals.empty();
   }
-  /// What is on the link now comes twice.
-  void repeat(NodeId from, NodeId to) {
-    auto& link = links_[{from, to}];
-    const auto again = link;
-    link.insert(link.end(), again.begin(), again.end());
+  /// Delivers what is on the link now, and leaves it there to come again.
+  void deliver_and_keep(NodeId from, NodeId to) {
+    const auto again = links_[{from, to}];
+    deliver(from, to);
+    links_[{from, to}] = again;
   }
-  /// What is on the link now is lost, but for the last `kept` messages.
-  void lose(NodeId from, NodeId to, size_t kept = 0) {
-    auto& link = links_[{from, to}];
-    while (link.size() > kept) {
-      link.pop_front();
-    }
-  }
+  /// What is on the link now is lost.
+  void lose(NodeId from, NodeId to) { links_.erase({from, to}); }
   /// Until all is still, while no time passes. `hanging` hears nothing.
   void deliver_all(NodeId hanging = 0) {
     for (bool any = true; std::exchange(any, false);) {

@@ -169,11 +169,18 @@ TEST_F(Offers, ACopyThatHangsHoldsTheKeyUpForAMomentAtMost) {
 TEST_F(Offers, OneThatComesTwiceCountsOnce) {
   const ClientToken token = increment(1);
   for (const NodeId node : {2, 3}) {
-    repeat(1, node);
-    deliver(1, node);
-    lose(node, 1, /*kept=*/1);
+    deliver_and_keep(1, node);
+    lose(node, 1);
   }
-  EXPECT_EQ(finish(token), 6);
+  shard(2).set_alive(1, false, world.now);
+  const ClientToken next = increment(2);
+  for (int trip = 0; trip < 3; ++trip) {
+    deliver(2, 3);
+    deliver(3, 2);
+  }
+  shard(2).set_alive(1, true, world.now);
+  EXPECT_EQ(answer(next), 7);
+  EXPECT_EQ(finish(token), kError);
 }
 
 TEST_F(Offers, TakeAllRequestsThatWereHeld) {

@@ -88,7 +88,11 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
     }
     for (const DotRecord& later : history.dots) {
       const bool acked = later.write != kNone && writes_[later.write].fate == Fate::kAcked;
-      if (acked && knows(later.direct, number) && later.write != dot.write &&
+      // A DEL in a cut may be stamped again, as a SET is. It spares a DPUT that came in between.
+      const bool is_spared = acked && dot.is_put && !writes_[later.write].is_strict &&
+                             writes_[later.write].modification == Modification::kDelete &&
+                             writes_[dot.write].invoked_us > writes_[later.write].invoked_us;
+      if (acked && !is_spared && knows(later.direct, number) && later.write != dot.write &&
           !is_flushed(writes_[later.write], later)) {
         return fail("back again: " + text(dot.dot) + " '" + dot.value +
                     "', which was replaced by the acknowledged " + name(writes_[later.write]));
