@@ -111,6 +111,16 @@ def owners_of(node, key):
     return [row["node"] for row in rows if row["role"] == "primary"]
 
 
+def set_while_n_falls(node, key, value):
+    """Its outcome is unknown if the node gives up its copy just then (docs/keyspaces.md)."""
+    try:
+        node.set(key, value)
+    except redis.ResponseError as error:
+        if "NOQUORUM write" not in str(error):
+            raise
+        node.set(key, value)
+
+
 def copies_of(node, key):
     return len(fields(node.execute_command("DEXPLAIN", key))["replicas"])
 
@@ -132,7 +142,7 @@ class CopiesTest(unittest.TestCase):
                 more = ("R", 3, "W", 3) if copies == 5 else ()
                 self.assertTrue(nodes[0].execute_command(
                     "KEYSPACE", "SET", f"{pattern}:*", "N", copies, *more))
-                nodes[1].set(f"{pattern}:meanwhile", "written")
+                set_while_n_falls(nodes[1], f"{pattern}:meanwhile", "written")
                 collections[pattern].change(cluster.nodes[1], may_be_unknown=copies == 2)
             for pattern, copies in patterns.items():
                 self.wait_settled(cluster, nodes[0], f"{pattern}:1", copies)
@@ -216,7 +226,7 @@ class CopiesTest(unittest.TestCase):
             nodes = [client(node) for node in cluster.nodes]
             nodes[0].execute_command("KEYSPACE", "SET", "two:*", "N", 2)
             for number in range(200):
-                nodes[number % 3].set(f"two:{number}", number)
+                set_while_n_falls(nodes[number % 3], f"two:{number}", number)
                 nodes[number % 3].set(f"usual:{number}", number)
             self.wait_settled(cluster, nodes[0], "two:1", 2)
             for _ in range(2):
