@@ -1,6 +1,7 @@
 #include "tests/sim/cart_judge.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "replication/types/elements.h"
 #include "tests/sim/oracle.h"
@@ -35,12 +36,14 @@ bool CartJudge::is_cancelled(const Ended& end, const Added& add) const {
 }
 
 /// Stamps run ahead of the clock after a start. An end moves up to its own, and to those of
-/// elements that were added before its time (docs/design/types.md).
+/// elements that were added before its time, also once it has moved (docs/design/types.md).
 uint64_t CartJudge::latest_ms(const Ended& end) const {
   uint64_t moved_ms = std::max(end.end_ms, end.stamp_ms);
-  for (const auto& [field, add] : adds_) {
-    if (true_ms(add.call.began_us) <= end.end_ms) {
-      moved_ms = std::max(moved_ms, add.at_ms);
+  for (uint64_t before_ms = 0; std::exchange(before_ms, moved_ms) != moved_ms;) {
+    for (const auto& [field, add] : adds_) {
+      if (true_ms(add.call.began_us) <= before_ms) {
+        moved_ms = std::max(moved_ms, add.at_ms);
+      }
     }
   }
   return moved_ms;
