@@ -35,7 +35,10 @@ endif()
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror)
 # Release keeps assertions of invariants (KINDRED_ASSERT) and, but for hot rooms, frame pointers for profilers.
-set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-omit-frame-pointer -DNDEBUG")
+# No library replaces a function of ours, so also those that other files call may be inlined.
+set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-semantic-interposition -fno-plt -fno-omit-frame-pointer -DNDEBUG")
+# GCC collects its garbage from 1 GB on, not from 128 MB: a tenth less time.
+add_compile_options("$<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>")
 if(KINDRED_SANITIZE)
   add_compile_options(-fsanitize=${KINDRED_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${KINDRED_SANITIZE})
@@ -58,10 +61,12 @@ function(kindred_compile_apart)
 endfunction()
 
 # For rooms that every request passes: it goes through some hundred small functions, and calling one
-# costs as much as what many of them do. So more of them are inlined, also those that other files may
-# call. Loops are short, and not worth vectors. Profile them with `perf record --call-graph dwarf`.
+# costs as much as what many of them do. So more of them are inlined.
+# Loops are short, and not worth vectors. Profile them with `perf record --call-graph dwarf`.
 if(KINDRED_INLINE_MORE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release")
-  set(KINDRED_HOT_OPTIONS -O3 -fvect-cost-model=very-cheap -fno-semantic-interposition -fno-plt -fomit-frame-pointer)
+  set(KINDRED_HOT_OPTIONS -O3 -fvect-cost-model=very-cheap -fomit-frame-pointer
+      # Else GCC takes what lies behind ten branches for rare, and compiles it for size: most of a flat function.
+      --param=hot-bb-frequency-fraction=1000000000)
 endif()
 
 # Most of a file's time goes into its headers, so unity builds join up to 40. In a hot room the first 8 stay

@@ -18,9 +18,10 @@ READY_TIMEOUT_S = 60
 
 
 class RedisServers:
-    """One redis-server, and replicas of it; nothing is written to disk."""
+    """One redis-server, and replicas of it. Nothing is written to disk, unless it `syncs` its log at each write."""
 
-    def __init__(self, replicas, prefix=()):
+    def __init__(self, replicas, prefix=(), syncs=False):
+        self._log = ["yes", "--appendfsync", "always"] if syncs else ["no"]
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-bench-"))
         ports = [free_port() for _ in range(1 + replicas)]
         self.ports = ports[:1]
@@ -29,7 +30,7 @@ class RedisServers:
     def _process(self, number, port, prefix):
         folder = self._folder / f"redis-{number}"
         command = [*prefix, "redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "",
-                   "--appendonly", "no", "--dir", folder]
+                   "--appendonly", *self._log, "--dir", folder]
         if number > 0:
             command += ["--replicaof", "127.0.0.1", self.ports[0]]
         return Process(f"redis-{number}", command, folder)

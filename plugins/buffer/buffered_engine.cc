@@ -124,9 +124,12 @@ class BufferedEngine final : public Engine {
 
   void prefetch(std::string_view key) override { prefetch_all({&key, 1}); }
   void prefetch_all(std::span<const std::string_view> keys) override {
-    {
-      const std::shared_lock lock(mutex_);
-      open_->table->prefetch(keys);
+    for (std::span<const std::string_view> rest = keys; !rest.empty();) {
+      WriteTable::Wanted wanted(&rest);
+      std::shared_lock lock(mutex_);
+      open_->table->prefetch(&wanted);
+      lock.unlock();
+      cache_.prefetch(&wanted);
     }
     engine_->prefetch_all(keys);
   }

@@ -24,6 +24,16 @@ bool ReadCache::find(std::string_view key, Written* written) const {
   return false;
 }
 
+void ReadCache::prefetch(WriteTable::Wanted* wanted) const {
+  if (wanted->empty()) {
+    return;
+  }
+  const std::lock_guard lock(mutex_);
+  for (const auto& layer : layers_) {
+    layer->prefetch(wanted);
+  }
+}
+
 bool ReadCache::add(std::string_view key, std::string_view value, std::uint64_t epoch) {
   if (bytes_max_ == 0 || value.size() > kValueBytesMax) {
     return false;

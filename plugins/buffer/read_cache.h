@@ -22,6 +22,8 @@ class ReadCache {
   explicit ReadCache(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
   bool find(std::string_view key, Written* written) const;
+  // Brings what find() will look at near.
+  void prefetch(WriteTable::Wanted* wanted) const;
 
   // Goes on whenever the engine has changed. A read asks before it begins, since what it finds may
   // be old once it ends.

@@ -13,7 +13,6 @@ namespace {
 
 constexpr std::size_t kItemBytes = 150;  // beside key and value
 constexpr std::size_t kRoomGrain = 16;   // values grow and shrink in place within it
-constexpr std::size_t kNearAtOnce = 16;  // as many misses as a processor has under way
 
 }  // namespace
 
@@ -81,31 +80,49 @@ WriteTable::Item* WriteTable::look_up(std::string_view key, std::uint32_t hash) 
   return nullptr;
 }
 
-void WriteTable::bring_near(std::span<const std::uint32_t> hashes) const {
-  const auto first_slot = [this](std::uint32_t hash) -> const Slot& {
-    return slots_[hash & (slots_.size() - 1)];
-  };
+// Slots, items, values: the address of each is known once the one before is there.
+std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
+                                   std::uint32_t* absent) const {
+  constexpr std::size_t kLineBytes = 64;
+  constexpr std::size_t kValueBytesMax = 6 * kLineBytes;  // the processor goes on by itself
+  const std::size_t mask = slots_.size() - 1;
   for (const std::uint32_t hash : hashes) {
-    __builtin_prefetch(&first_slot(hash));
+    __builtin_prefetch(&slots_[hash & mask]);
   }
+  const Item* items[kNearAtOnce];
+  std::size_t found = 0;
   for (const std::uint32_t hash : hashes) {
-    __builtin_prefetch(first_slot(hash).item);
-  }
-  for (const std::uint32_t hash : hashes) {
-    if (const Item* item = first_slot(hash).item; item != nullptr) {
-      __builtin_prefetch(item->written.value().data());
+    std::size_t at = hash & mask;
+    while (slots_[at].item != nullptr && slots_[at].hash != hash) {
+      at = (at + 1) & mask;
+    }
+    if (const Item* item = slots_[at].item; item != nullptr) {
+      items[found++] = item;
+      __builtin_prefetch(item);
+      __builtin_prefetch(reinterpret_cast<const char*>(item) + kLineBytes - 1);  // its key
+    } else if (absent != nullptr) {
+      *absent++ = hash;
     }
   }
+  for (const Item* item : std::span(items, found)) {
+    const std::span<const char> block = item->written.block();
+    for (std::size_t at = 0;
+         !block.empty() && at < std::min(block.size() + kLineBytes, kValueBytesMax);
+         at += kLineBytes) {
+      __builtin_prefetch(&block[std::min(at, block.size() - 1)]);
+    }
+  }
+  return hashes.size() - found;
 }
 
-void WriteTable::prefetch(std::span<const std::string_view> keys) const {
-  std::uint32_t hashes[kNearAtOnce];
-  for (; !keys.empty(); keys = keys.subspan(std::min(keys.size(), kNearAtOnce))) {
-    const std::size_t count = std::min(keys.size(), kNearAtOnce);
-    std::transform(keys.begin(), keys.begin() + static_cast<std::ptrdiff_t>(count), hashes,
-                   hash_of);
-    bring_near({hashes, count});
-  }
+WriteTable::Wanted::Wanted(std::span<const std::string_view>* keys)
+    : count_(std::min(keys->size(), kNearAtOnce)) {
+  std::ranges::transform(keys->first(count_), hashes_, hash_of);
+  *keys = keys->subspan(count_);
+}
+
+void WriteTable::prefetch(Wanted* wanted) const {
+  wanted->count_ = bring_near({wanted->hashes_, wanted->count_}, wanted->hashes_);
 }
 
 WriteTable::Place WriteTable::lower_bound(const Key& key) const {
@@ -117,9 +134,8 @@ WriteTable::Place WriteTable::lower_bound(const Key& key) const {
   std::size_t high = leaves_.size();
   while (high - low > 1) {
     const std::size_t middle = (low + high) / 2;
-    const std::uint64_t head = first_heads_[middle];
-    const bool before =
-        head != key.head ? head < key.head : leaves_[middle]->items[0]->key() < key.bytes;
+    const Key& first = first_keys_[middle];
+    const bool before = first.head != key.head ? first.head < key.head : first.bytes < key.bytes;
     (before ? low : high) = middle;
   }
   const Leaf& leaf = *leaves_[low];
@@ -128,6 +144,10 @@ WriteTable::Place WriteTable::lower_bound(const Key& key) const {
   while (begin < end) {
     const std::size_t middle = (begin + end) / 2;
     const std::uint64_t head = leaf.heads[middle];
+    if (head == key.head) {  // as among the elements of a collection: one of these is compared next
+      __builtin_prefetch(leaf.items[(begin + middle) / 2].get() + 1);
+      __builtin_prefetch(leaf.items[(middle + end) / 2].get() + 1);
+    }
     const bool before = head != key.head ? head < key.head : leaf.items[middle]->key() < key.bytes;
     if (before) {
       begin = middle + 1;
@@ -157,8 +177,8 @@ void WriteTable::split(std::size_t leaf) {
   std::copy_n(lower.heads + kept, upper->count, upper->heads);
   std::move(lower.items + kept, lower.items + lower.count, upper->items);
   lower.count = kept;
-  first_heads_.insert(first_heads_.begin() + static_cast<std::ptrdiff_t>(leaf) + 1,
-                      upper->heads[0]);
+  first_keys_.insert(first_keys_.begin() + static_cast<std::ptrdiff_t>(leaf) + 1,
+                     Key(upper->items[0]->key()));
   leaves_.insert(leaves_.begin() + static_cast<std::ptrdiff_t>(leaf) + 1, std::move(upper));
 }
 
@@ -167,7 +187,7 @@ WriteTable::Item& WriteTable::insert(std::string_view key_bytes, std::uint32_t h
   Place place = lower_bound(key);
   if (leaves_.empty()) {
     leaves_.push_back(std::make_unique<Leaf>());
-    first_heads_.push_back(key.head);
+    first_keys_.push_back(key);
   }
   if (leaves_[place.leaf]->count == kLeafKeys) {
     split(place.leaf);
@@ -185,8 +205,10 @@ WriteTable::Item& WriteTable::insert(std::string_view key_bytes, std::uint32_t h
   ++size_;
   leaf.heads[place.index] = key.head;
   leaf.items[place.index] = Item::make(key.bytes);
-  first_heads_[place.leaf] = leaf.heads[0];
   Item& item = *leaf.items[place.index];
+  if (place.index == 0) {
+    first_keys_[place.leaf] = Key(item.key());
+  }
   enter({hash, &item}, &slots_);
   return item;
 }
@@ -200,7 +222,7 @@ void WriteTable::prepare(const WriteBatch& batch, Prepared* prepared) const {
     for (std::size_t i = 0; i < count; ++i) {
       hashes[i] = hash_of(batch[begin + i].key);
     }
-    bring_near({hashes, count});
+    bring_near({hashes, count}, nullptr);
     for (std::size_t i = 0; i < count; ++i) {
       const WriteBatch::Operation operation = batch[begin + i];
       Item* const item = look_up(operation.key, hashes[i]);

@@ -42,6 +42,10 @@ class Written {
   bool is_removed() const { return block_ == nullptr; }
   std::string_view value() const { return {block_ != nullptr ? block_->bytes() : nullptr, size_}; }
 
+  // What a reader touches: the count of owners and the value. None of it is read here.
+  std::span<const char> block() const {
+    return {reinterpret_cast<const char*>(block_), block_ != nullptr ? sizeof(Block) + size_ : 0};
+  }
   // What it takes of memory for bytes.
   std::size_t room() const { return block_ != nullptr ? block_->room : 0; }
   // Whether a value may take the place of this one's.
@@ -84,8 +88,22 @@ class WriteTable {
   void apply(const WriteBatch& batch);
   // Null where nothing was written of the key. Good until the next apply().
   const Written* find(std::string_view key) const;
-  // Brings what find() will look at near.
-  void prefetch(std::span<const std::string_view> keys) const;
+
+  static constexpr std::size_t kNearAtOnce = 16;  // as many misses as a processor has under way
+  // Keys that will soon be looked for, in one table after the other.
+  class Wanted {
+   public:
+    // Takes kNearAtOnce off the front of `keys`, or all.
+    explicit Wanted(std::span<const std::string_view>* keys);
+    bool empty() const { return count_ == 0; }
+
+   private:
+    friend class WriteTable;
+    std::size_t count_;
+    std::uint32_t hashes_[kNearAtOnce];
+  };
+  // Brings what find() will look at near. The keys that are not here stay wanted.
+  void prefetch(Wanted* wanted) const;
 
   struct Entry {
     std::string_view key;  // good as long as the table
@@ -146,13 +164,14 @@ class WriteTable {
   static void enter(const Slot& entry, Slots* slots);
   // Null where there is none.
   Item* look_up(std::string_view key, std::uint32_t hash) const;
-  // Of all those keys at once.
-  void bring_near(std::span<const std::uint32_t> hashes) const;
+  // Of up to kNearAtOnce keys. Returns how many are not here; `absent` gets them, unless it is
+  // null.
+  std::size_t bring_near(std::span<const std::uint32_t> hashes, std::uint32_t* absent) const;
   Item& insert(std::string_view key, std::uint32_t hash);
   void split(std::size_t leaf);
 
   std::vector<std::unique_ptr<Leaf>> leaves_;
-  std::vector<std::uint64_t> first_heads_;  // of each leaf
+  std::vector<Key> first_keys_;  // of each leaf
   Slots slots_ = Slots(64);
   std::size_t size_ = 0;
   std::size_t bytes_ = 0;

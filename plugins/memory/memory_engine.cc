@@ -83,7 +83,8 @@ class MemoryEngine : public Engine {
     return Status();
   }
 
-  Status put(std::string_view key, std::string_view value, Durability durability) override {
+  [[gnu::flatten]] Status put(std::string_view key, std::string_view value,
+                              Durability durability) override {
     if (durability == Durability::kGroup || key.empty()) {
       return Engine::put(key, value, durability);
     }

@@ -109,12 +109,12 @@ std::size_t halve_near(std::size_t guess, std::size_t count, std::uint64_t value
   return low + (number_at(low) < value ? 1 : 0);
 }
 
-// How many of kWindow numbers from `start` on are smaller, without a loop: a comparison and an
-// addition each.
-template <typename NumberAt, std::size_t... kOffsets>
+// How many are smaller of the numbers from `start` on, kStride apart. Without a loop: a comparison
+// and an addition each.
+template <std::size_t kStride, typename NumberAt, std::size_t... kOffsets>
 std::size_t count_below(std::size_t start, std::uint64_t value, NumberAt number_at,
                         std::index_sequence<kOffsets...>) {
-  return (... + static_cast<std::size_t>(number_at(start + kOffsets) < value));
+  return (... + static_cast<std::size_t>(number_at(start + kStride * kOffsets) < value));
 }
 
 // As gallop, but counts the smaller numbers in a window around the guess first, which is right
@@ -131,8 +131,11 @@ std::size_t lower_bound_near(std::size_t guess, std::size_t count, std::uint64_t
     return below;
   }
   const std::size_t start = std::min(guess - std::min(guess, kWindow / 2), count - kWindow);
-  const std::size_t below =
-      count_below(start, value, number_at, std::make_index_sequence<kWindow>());
+  constexpr std::size_t kRun = 4;  // first whole runs, by their last numbers; then within one
+  static_assert(kWindow % kRun == 0);
+  std::size_t below = kRun * count_below<kRun>(start + kRun - 1, value, number_at,
+                                               std::make_index_sequence<kWindow / kRun - 1>());
+  below += count_below<1>(start + below, value, number_at, std::make_index_sequence<kRun>());
   const bool settled_below = below > 0 || start == 0;
   const bool settled_above = below < kWindow || start + kWindow == count;
   if (settled_below && settled_above) [[likely]] {

@@ -137,10 +137,6 @@ KeyRef key_with_hash(std::string_view stored_key) {
   return key;
 }
 
-bool has_kind(std::string_view stored_key, StoredKind kind) {
-  return !stored_key.empty() && stored_key.front() == static_cast<char>(kind);
-}
-
 void encode_element(const Sibling& sibling, std::string* out) {
   const bool has_expiry = sibling.expire_at_ms != 0;
   out->resize(kChecksumBytes);

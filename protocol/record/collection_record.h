@@ -49,7 +49,9 @@ void encode_element_key(std::string_view record_key, uint32_t life, const Dot& d
 [[nodiscard]] uint64_t hash_in(std::string_view stored_key);
 /// What the checksum of a record needs of its key: nothing else is set.
 [[nodiscard]] KeyRef key_with_hash(std::string_view stored_key);
-[[nodiscard]] bool has_kind(std::string_view stored_key, StoredKind kind);
+[[nodiscard]] inline bool has_kind(std::string_view stored_key, StoredKind kind) {
+  return !stored_key.empty() && stored_key.front() == static_cast<char>(kind);
+}
 
 void encode_element(const Sibling& sibling, std::string* out);
 /// `dot`: of its key. The value borrows `bytes`.

@@ -315,7 +315,7 @@ size_t state_bytes_max(const State& state) {
 
 namespace {
 
-[[gnu::noinline]] bool load_any_state(std::string_view bytes, State* state) {
+[[gnu::noinline, gnu::flatten]] bool load_any_state(std::string_view bytes, State* state) {
   return StateLoader(bytes, state).load();
 }
 

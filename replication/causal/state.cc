@@ -186,14 +186,7 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
   return absorb(sum, floor.actor, floor.stamp);
 }
 
-}  // namespace
-
-bool includes(const State& held, const State& incoming) {
-  return incoming.floor <= held.floor &&
-         (incoming.never_written() || includes_versions(held, incoming));
-}
-
-Digest digest(const State& state) {
+[[gnu::noinline]] Digest digest_of_any(const State& state) {
   if (state.siblings.size() >= kManyElements) [[unlikely]] {
     uint64_t dots = 0;
     for (const Sibling& sibling : state.siblings) {
@@ -206,6 +199,21 @@ Digest digest(const State& state) {
     sum = absorb(sum, sibling.dot.actor, sibling.dot.stamp);
   }
   return sum;
+}
+
+}  // namespace
+
+bool includes(const State& held, const State& incoming) {
+  return incoming.floor <= held.floor &&
+         (incoming.never_written() || includes_versions(held, incoming));
+}
+
+[[gnu::flatten]] Digest digest(const State& state) {
+  if (state.siblings.size() == 1 && state.context.dots().empty()) [[likely]] {
+    const Dot& dot = state.siblings.front().dot;  // the same, with two loops less
+    return absorb(digest_of_head(state.context, state.floor), dot.actor, dot.stamp);
+  }
+  return digest_of_any(state);
 }
 
 uint64_t digest_of(const Dot& dot) {

@@ -40,7 +40,7 @@ namespace {
 
 }  // namespace
 
-LiveMark live_mark(const State& state) {
+LiveMark live_mark_of_written(const State& state) {
   LiveMark mark;
   if (state.siblings.size() == 1 && state.siblings.front().type == kTypeString) [[likely]] {
     mark.siblings = 1;
@@ -48,10 +48,8 @@ LiveMark live_mark(const State& state) {
   } else if (!state.siblings.empty()) {
     mark.siblings = versions_of(state);
     mark.dies_at_ms = last_death_ms(state);
-  } else if (state.never_written()) {
-    return mark;
   }
-  mark.written = !state.never_written();
+  mark.written = true;
   mark.clock = state.context.vector().size() + state.context.dots().size();
   mark.live = mark.siblings > 0;
   mark.is_crowded = is_crowded(mark.clock, state.siblings.size());

@@ -25,7 +25,10 @@ struct LiveMark {
   size_t clock = 0;         // entries and single dots of its context
   Digest digest = 0;        // tree_digest()
 };
-[[nodiscard]] LiveMark live_mark(const State& state);
+[[nodiscard]] LiveMark live_mark_of_written(const State& state);
+[[nodiscard]] inline LiveMark live_mark(const State& state) {
+  return state.never_written() ? LiveMark{} : live_mark_of_written(state);
+}
 /// See LiveMark.
 constexpr bool is_crowded(size_t clock, size_t siblings) {
   // The owners' entries, and some to spare, so that not every restart is worth a round.

@@ -169,13 +169,14 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
     ++core_.metrics.damaged_records_received;
     return AckStatus::kRefused;
   }
-  if (state.highest_stamp() <= core_.dead().up_to(key)) {
+  const Stamp highest = state.highest_stamp();
+  if (highest <= core_.dead().up_to(key)) {
     incoming->is_flushed = true;
     return AckStatus::kRefused;
   }
   incoming->is_changed = core_.filter(key, state) || state.round != 0;
   state.round = 0;
-  core_.clock.observe(now.cluster_ms, state.highest_stamp());
+  core_.clock.observe(now.cluster_ms, incoming->is_changed ? state.highest_stamp() : highest);
   if (key.hint_for == 0 && core_.is_reaped(key, state)) {
     state.clear();  // the sender has not done yet what was agreed
   }

@@ -23,7 +23,7 @@ void ScriptRun::copy_arguments() {
 void ScriptRun::enter_line(Call& call) {
   is_in_line_ = true;
   if (hub_.scripts().enter_line(line_, line_token_, this)) {
-    return begin_in_turn(call);
+    return begin_in_wave(call);
   }
   wait_ = Wait::kLine;
   call.note_waits();
@@ -41,6 +41,17 @@ void ScriptRun::take_turn(Call& call) {
       (session_.script_may_run(sequence_, /*uses_more_keys=*/false) || go_alone(call))) {
     begin_in_turn(call);
   }
+}
+
+/// Only a script that is behind no other waits for a wave: a line or a pipeline would wait anew for
+/// each.
+void ScriptRun::begin_in_wave(Call& call) {
+  if (reads_quorum_ || wait_ == Wait::kAlone || !session_.has_one_command() ||
+      !hub_.scripts().waves().waits(session_.info().id, line_token_, call.service().mono_ms())) {
+    return begin_in_turn(call);
+  }
+  wait_ = Wait::kWave;
+  call.note_waits();
 }
 
 void ScriptRun::begin_in_turn(Call& call) {

@@ -87,6 +87,7 @@ void ScriptRun::leave() {
   let_other_workers_go();
   if (std::exchange(is_in_line_, false)) {
     hub_.script_claims().stop_waiting(line_token_);
+    hub_.scripts().waves().stop_waiting(line_token_);
     hub_.scripts().leave_line(line_, line_token_);
   }
 }
@@ -514,7 +515,7 @@ void ScriptRun::number_done(Call& call, uint64_t number) {
     if (!call.failed(shared_failure_)) {
       reply(call);
     }
-  } else if (wait_ == Wait::kWorkers) {
+  } else if (wait_ == Wait::kWorkers || wait_ == Wait::kWave) {
     begin_in_turn(call);
   } else if (wait_ == Wait::kClaim) {
     begin(call);

@@ -58,6 +58,7 @@ class ScriptRun final : public Task, private RunningScript {
     kLine,     // for the scripts before it that begin with the same key
     kAlone,    // for the commands before it on its connection
     kShared,   // one of these has done it with its own: for its turn to reply
+    kWave,     // for others to begin with (ScriptWaves)
     kWorkers,  // for scripts of other workers that write its first key
     kClaim,    // of another script
     kTurn,     // as it has run for a while
@@ -115,6 +116,7 @@ class ScriptRun final : public Task, private RunningScript {
   void copy_arguments();
   void enter_line(Call& call);
   void take_turn(Call& call);
+  void begin_in_wave(Call& call);
   void begin_in_turn(Call& call);
   void let_other_workers_go();
   void claim_slot();

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 #include <utility>
 
@@ -216,10 +217,10 @@ size_t TcpConnection::send(std::string_view bytes) {
   if (!handle.connected || handle.writing || bytes.empty()) {
     return 0;
   }
-  uv_buf_t buffer = uv_buf_init(const_cast<char*>(bytes.data()),
-                                static_cast<unsigned>(std::min<size_t>(bytes.size(), 1U << 30)));
-  const int written = uv_try_write(handle.stream(), &buffer, 1);
-  if (written < 0 && written != UV_EAGAIN) {
+  // libuv holds nothing of this connection now. Its write() would go through the layer of files
+  // first.
+  const ssize_t written = ::send(handle.descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  if (written < 0 && errno != EAGAIN && errno != EINTR && errno != ENOBUFS) {
     handle.break_later();
     return bytes.size();
   }
@@ -230,7 +231,8 @@ size_t TcpConnection::send(std::string_view bytes) {
   }
   handle.held.assign(rest);
   handle.write.data = &handle;
-  buffer = uv_buf_init(handle.held.data(), static_cast<unsigned>(handle.held.size()));
+  const uv_buf_t buffer =
+      uv_buf_init(handle.held.data(), static_cast<unsigned>(handle.held.size()));
   if (uv_write(&handle.write, handle.stream(), &buffer, 1, Handle::on_written) != 0) {
     handle.break_later();
     return bytes.size();

@@ -10,6 +10,10 @@ namespace kindred {
 
 namespace {
 constexpr size_t kReadBytes = 16 * 1024;
+/// A read of up to so many bytes holds a few requests: too few to wait for memory together.
+constexpr size_t kGatheredBytesMax = 512;
+/// What is brought near for so many clients is still there when the last has its turn.
+constexpr size_t kClientsAtOnce = 16;
 constexpr uint64_t kLookAfterMs = 1000;
 }  // namespace
 
@@ -25,6 +29,22 @@ struct ClientConnections::Client final : TcpHandler {
 
   void received(size_t bytes) override {
     session->commit(bytes);
+    if (bytes > kGatheredBytesMax || gathered_bytes != 0) {
+      return process(bytes);
+    }
+    gathered_bytes = bytes;
+    owner.gathered_.push_back(session->id());
+  }
+
+  void process_gathered() {
+    if (gathered_bytes != 0) {
+      process(0);
+    }
+  }
+
+  /// `bytes` were read just now.
+  void process(size_t bytes) {
+    bytes += std::exchange(gathered_bytes, 0);
     owner.before_commands_();
     const uint64_t now_us = owner.hub_.service().mono_us();
     owner.batch_delay_.note_read(in_batches, now_us);
@@ -43,20 +63,23 @@ struct ClientConnections::Client final : TcpHandler {
 
   void drained() override { owner.update(session->id()); }
   bool input_ended() override {
+    process_gathered();
     owner.before_commands_();
     session->end_input();
     return true;
   }
   // A client that goes is no news; one whose TLS is wrong may be.
   void closed(std::string_view reason) override {
+    process_gathered();
     owner.end(*this, reason.starts_with("TLS") ? reason : std::string_view());
   }
 
   ClientConnections& owner;
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
-  size_t piece_bytes = 0;  // of a very large value, since the last pause
-  size_t ahead_bytes = 0;  // sent to a stranger since it last had no command waiting
+  size_t piece_bytes = 0;     // of a very large value, since the last pause
+  size_t ahead_bytes = 0;     // sent to a stranger since it last had no command waiting
+  size_t gathered_bytes = 0;  // read in this turn, and not processed yet
   bool is_paused = false;
   BatchDelay::Client in_batches;
 };
@@ -117,6 +140,38 @@ void ClientConnections::serve(int socket, const TlsContext* tls, uint32_t keepal
   }
   clients_[index] = std::move(client);
   ++open_count_;
+}
+
+void ClientConnections::process_gathered() {
+  for (std::span<const SessionId> rest = gathered_; !rest.empty();) {
+    const auto some = rest.first(std::min(rest.size(), kClientsAtOnce));
+    rest = rest.subspan(some.size());
+    if (some.size() > 1) {
+      prefetch_keys(some);
+    }
+    for (const SessionId id : some) {
+      if (Client* client = find_gathered(id)) {
+        client->process_gathered();
+      }
+    }
+  }
+  gathered_.clear();
+}
+
+/// Null where it has gone, or was processed since.
+ClientConnections::Client* ClientConnections::find_gathered(SessionId id) {
+  Client* const client = clients_[id.index].get();
+  return client != nullptr && client->gathered_bytes != 0 ? client : nullptr;
+}
+
+void ClientConnections::prefetch_keys(std::span<const SessionId> ids) {
+  gathered_keys_.clear();
+  for (const SessionId id : ids) {
+    if (Client* client = find_gathered(id)) {
+      client->session->parse_ahead(&gathered_keys_);
+    }
+  }
+  hub_.service().prefetch(gathered_keys_);
 }
 
 bool ClientConnections::pump() {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "server/io/tcp.h"
@@ -31,6 +32,9 @@ class ClientConnections {
   /// Takes over a connected socket; with TLS on it where `tls` is given. After so many seconds of
   /// silence the system asks whether the client is still there; 0: never.
   void serve(int socket, const TlsContext* tls, uint32_t keepalive_s);
+  /// First at a turn's end: executes the short reads of that turn. Their keys are brought near
+  /// together, as those of a pipeline are.
+  void process_gathered();
   /// At a turn's end: sends what the sessions have to say, closes and pauses as they wish. True
   /// where any had changed: sessions that waited for room may go on (SessionHub::resume()).
   bool pump();
@@ -47,6 +51,8 @@ class ClientConnections {
  private:
   struct Client;
 
+  Client* find_gathered(SessionId id);
+  void prefetch_keys(std::span<const SessionId> ids);
   void update(SessionId id);
   void send_output(Client& client);
   void pause(Client& client, size_t moved_bytes);
@@ -61,6 +67,8 @@ class ClientConnections {
   const std::function<void(std::string_view)> closed_;
   std::vector<std::unique_ptr<Client>> clients_;  // by SessionId::index
   std::vector<SessionId> changed_;
+  std::vector<SessionId> gathered_;  // see process_gathered()
+  std::vector<KeyRef> gathered_keys_;
   Timer held_check_;                       // while sessions are held back
   Timer wait_check_;                       // while clients wait for keys
   std::optional<uint64_t> wait_check_ms_;  // when it fires

@@ -18,17 +18,6 @@ namespace {
 constexpr StoreToken kListingTokens = StoreToken{0xff} << 56;
 constexpr uint32_t kListingEntries = 256;
 constexpr uint32_t kListingBytes = 1 << 20;
-constexpr size_t kAheadMax = 16;
-
-// These point to nothing of the reader's, so they outlive its next().
-bool reads_a_key(const Message& message) {
-  return std::holds_alternative<Replicate>(message) || std::holds_alternative<Fetch>(message);
-}
-
-const KeyRef& key_of(const Message& message) {
-  const auto* replicate = std::get_if<Replicate>(&message);
-  return replicate != nullptr ? replicate->key : std::get<Fetch>(message).key;
-}
 
 /// Most messages are of these kinds, or small.
 bool may_be_large(const Message& message) {
@@ -78,35 +67,32 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
     if (is_large) [[unlikely]] {
       note_large(from, *message);
     }
-    if (!reads_a_key(*message)) {
-      if (!ahead_.empty()) {
+    if (ahead_.take(*message)) {
+      if (ahead_.is_full()) {
         receive_ahead(from, now);
       }
-      if (is_change(*message)) {
-        has_urgent_work_ = true;
-      }
-      shard_.receive(from, *message, now);
       continue;
     }
-    ahead_.push_back(*message);
-    ahead_keys_.push_back(key_of(*message));
-    if (ahead_.size() == kAheadMax) {
+    if (!ahead_.messages().empty()) {
       receive_ahead(from, now);
     }
+    if (is_change(*message)) {
+      has_urgent_work_ = true;
+    }
+    shard_.receive(from, *message, now);
   }
   receive_ahead(from, now);
   return !messages_.failed();
 }
 
 void ShardDriver::receive_ahead(NodeId from, Now now) {
-  if (ahead_.size() > 1) {
-    store_.prefetch(ahead_keys_);
+  if (ahead_.keys().size() > 1) {
+    store_.prefetch(ahead_.keys());
   }
-  for (const Message& message : ahead_) {
+  for (const Message& message : ahead_.messages()) {
     shard_.receive(from, message, now);
   }
   ahead_.clear();
-  ahead_keys_.clear();
 }
 
 void ShardDriver::receive(NodeId from, const Message& message) {

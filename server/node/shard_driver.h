@@ -14,6 +14,7 @@
 #include "replication/shard/shard.h"
 #include "server/node/large_pace.h"
 #include "server/node/large_work.h"
+#include "server/node/messages_ahead.h"
 #include "server/storage/state_store.h"
 
 namespace kindred {
@@ -192,8 +193,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   ShardOutlet& outlet_;
   FrameOrigin origin_;
   MessageReader messages_{1};
-  std::vector<Message> ahead_;  // of the frame being read
-  std::vector<KeyRef> ahead_keys_;
+  MessagesAhead ahead_;              // of the frame being read
   std::vector<PeerOutput> outputs_;  // few peers: a scan beats a hash
   std::string record_;
   std::string change_;

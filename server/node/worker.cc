@@ -135,8 +135,11 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
 
 /// Where writes are not synced nobody waits for the disk, and large ones would gather in memory.
 void Worker::set_large_pace() {
-  shared_.large_pace.set_rate(config_->large_value_bytes_per_s,
-                              syncs_all(*config_, engine_capabilities_));
+  shared_.large_pace.set_rate(config_->large_value_bytes_per_s, syncs_writes());
+}
+
+bool Worker::syncs_writes() const {
+  return syncs_all(*config_, engine_capabilities_);
 }
 
 void Worker::watch_idle_clients() {
@@ -212,7 +215,7 @@ void Worker::set_config(std::shared_ptr<const Config> config) {
   settings_ = session_settings();
   set_large_pace();
   watch_idle_clients();
-  if (!syncs_all(*config_, engine_capabilities_)) {
+  if (!syncs_writes()) {
     store_->expect_unsynced();
   }
   if (driver_) {
@@ -521,51 +524,6 @@ void Worker::handle(NewClient& client) {
 
 void Worker::handle(Errand& errand) {
   errand.run();
-}
-
-// Steps that storage answers set off, replies that let sessions go on, and commands that these then
-// run feed each other: around until all is still. What goes out leaves in one write each.
-void Worker::end_turn() {
-  const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);
-  if (waits) {
-    turn_end_.nap();
-  }
-  bool again = true;
-  while (again) {
-    again = false;
-    if (driver_) {
-      again = driver_->deliver_storage();
-    }
-    if (wants_copy_news_) {
-      take_copy_news();
-    }
-    hub_.resume();
-    if (driver_) {
-      again = (!waits && driver_->shard().begin_batches(now_)) || again;
-      again = driver_->shard().wake_clients(now_) || again;
-      if (!waits || driver_->has_urgent_work()) {
-        driver_->flush();
-      }
-    }
-    again = clients_.pump() || again;
-  }
-  if (driver_ && clients_.batch_delay().has_many_clients() && config_->batch_delay_us != 0) {
-    driver_->shard().hold_batches();
-  }
-  if (is_progress_due_) {
-    tell_progress();
-  }
-  for (size_t worker = 0; worker < outboxes_.size(); ++worker) {
-    if (!outboxes_[worker].empty()) {
-      workers_[worker]->mailbox_.post(&outboxes_[worker]);
-    }
-  }
-  if (driver_ && !tick_.active() && driver_->shard().needs_tick()) {
-    tick_.start(Shard::kTickMs, Shard::kTickMs);
-  }
-  if (driver_ && !driver_->large_work().empty() && !large_work_time_.active()) {
-    large_work_time_.start(LargeWork::kTellUs / 1000, LargeWork::kTellUs / 1000);
-  }
 }
 
 void Worker::deliver_outcome(ClientToken token, Outcome&& outcome) {

@@ -175,6 +175,7 @@ class Worker final : public ShardOutlet {
   void tell_progress();
   void tell_large_work();
   void set_large_pace();
+  bool syncs_writes() const;
   void watch_idle_clients();
   void await_cycles();
   void take_copy_news();

@@ -74,8 +74,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// none. end_holds() then lets go of those whose time is over.
   uint64_t held_for_ms();
   void end_holds();
-  /// When a client that waits for a key is to be looked at next, by mono_ms(); call look_at_waits()
-  /// then.
+  /// When a client that waits for a key or a wave is to be looked at next, by mono_ms(); call
+  /// look_at_waits() then.
   std::optional<uint64_t> next_wait_ms() const;
   void look_at_waits();
   /// Nodes came or went, or partitions moved: who waits says so again where keys are served now.

@@ -36,11 +36,18 @@ void SessionHub::await_time(Session& session, uint64_t at_ms) {
 }
 
 std::optional<uint64_t> SessionHub::next_wait_ms() const {
-  return wait_times_.empty() ? std::nullopt : std::optional(wait_times_.first_ms());
+  const std::optional<uint64_t> wave_ms = scripts_->waves().due_ms();
+  return wait_times_.empty() ? wave_ms
+                             : std::min(wait_times_.first_ms(), wave_ms.value_or(UINT64_MAX));
 }
 
 void SessionHub::look_at_waits() {
   const uint64_t now_ms = service_->mono_ms();
+  if (ScriptWaves& waves = scripts().waves(); waves.due_ms().value_or(UINT64_MAX) <= now_ms) {
+    for (const ClientToken token : waves.take_wave(now_ms)) {
+      answer_next_turn(token);
+    }
+  }
   while (!wait_times_.empty() && wait_times_.first_ms() <= now_ms) {
     Session* const session = find(wait_times_.first());
     require(session != nullptr, "who is gone waits no more");

@@ -211,38 +211,35 @@ bool Session::is_held_up() {
 }
 
 /// Parses what has been read. False: nothing more for now.
-[[gnu::flatten]] bool Session::parse_batch() {
+bool Session::parse_batch() {
+  if (const ParseStatus status = parse_requests();
+      batch_.empty() && status != ParseStatus::kNeedMore) {
+    refuse_protocol(status);
+  }
+  if (batch_.size() > 1) {
+    batch_keys_.clear();
+    list_keys(&batch_keys_);
+    if (!batch_keys_.empty()) {
+      hub_.service().prefetch(batch_keys_);
+    }
+  }
+  return !batch_.empty();
+}
+
+/// Fills the batch anew. Returns what the parser said last; an error it says again next time.
+[[gnu::flatten]] ParseStatus Session::parse_requests() {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
   // Until a client has authenticated, limits may change with each request.
   const size_t batch_max = login_needed() ? 1 : kBatchMax;
   Request request;
-  while (batch_.size() < batch_max) {
-    const ParseStatus status = parser_.next(request);
-    if (status == ParseStatus::kRequest) {
-      add_to_batch(request.args);
-      continue;
-    }
-    if (status != ParseStatus::kNeedMore && batch_.empty()) {
-      refuse_protocol(status);
-      return false;
-    }
-    break;
+  ParseStatus status = ParseStatus::kNeedMore;
+  while (batch_.size() < batch_max && (status = parser_.next(request)) == ParseStatus::kRequest) {
+    add_to_batch(request.args);
   }
   turn_requests_ += batch_.size();
-  if (batch_.size() > 1) {
-    batch_keys_.clear();
-    for (const ParsedRequest& parsed : batch_) {
-      if (parsed.has_key) {
-        batch_keys_.push_back(parsed.key);
-      }
-    }
-    if (!batch_keys_.empty()) {
-      hub_.service().prefetch(batch_keys_);
-    }
-  }
-  return !batch_.empty();
+  return status;
 }
 
 void Session::add_to_batch(std::span<const std::string_view> args) {

@@ -71,6 +71,10 @@ class Session final : private LargeBulkSender {
   }
   /// The first `size` bytes of the last writable() are filled.
   void commit(size_t size);
+  /// Parses what was read, unless something waits before it, and adds its keys to `keys`. So those
+  /// of many clients can be brought near together. process() must follow before anything more is
+  /// read.
+  void parse_ahead(std::vector<KeyRef>* keys);
   /// Parses and executes what was read, as far as nothing has to be waited for, and no more of it
   /// than others can wait for.
   void process();
@@ -101,6 +105,10 @@ class Session final : private LargeBulkSender {
   std::string_view close_reason() const { return close_reason_; }
   /// Commands not yet answered.
   size_t in_flight() const { return slots_.size(); }
+  /// Whether the command under way came by itself: in no pipeline, and in no transaction.
+  bool has_one_command() const {
+    return slots_.size() == 1 && batch_.size() == 1 && !transaction_.running();
+  }
   size_t memory_bytes() const;
   /// Gives back the memory of empty buffers, unless something is under way.
   void shrink_idle();
@@ -325,6 +333,8 @@ class Session final : private LargeBulkSender {
   bool must_finish();
   void drop_output();
   bool parse_batch();
+  ParseStatus parse_requests();
+  void list_keys(std::vector<KeyRef>* keys) const;
   void add_to_batch(std::span<const std::string_view> args);
   void refuse_protocol(ParseStatus status);
   bool take_waiting_input();

@@ -28,6 +28,24 @@ void Session::commit(size_t size) {
   }
 }
 
+void Session::parse_ahead(std::vector<KeyRef>* keys) {
+  const bool is_idle =
+      !stalled_ && slots_.empty() && batch_next_ == batch_.size() && !transaction_.running();
+  if (is_idle && !closing_ && !killed_ && !is_held_ && turn_requests_ < kRequestsPerTurn &&
+      document_changes_ == hub_.document_changes()) {
+    static_cast<void>(parse_requests());  // process() meets an error again, and answers it
+    list_keys(keys);
+  }
+}
+
+void Session::list_keys(std::vector<KeyRef>* keys) const {
+  for (const ParsedRequest& parsed : batch_) {
+    if (parsed.has_key) {
+      keys->push_back(parsed.key);
+    }
+  }
+}
+
 void Session::end_input() {
   input_ended_ = true;
   tell_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });

@@ -12,6 +12,7 @@
 #include "replication/ports/ports.h"
 #include "server/lua/engine.h"
 #include "server/lua/script_store.h"
+#include "server/session/script_waves.h"
 
 namespace kindred {
 
@@ -53,6 +54,7 @@ class WorkerScripts {
   ScriptStore& store() { return *store_; }
   LibraryStore& libraries() { return *libraries_; }
   ScriptEngine& engine() { return engine_; }
+  ScriptWaves& waves() { return waves_; }
 
   /// sha1_hex(), which is spared where the text is that of the last call. Good until the next one.
   const std::string& sha_of(std::string_view body);
@@ -116,6 +118,7 @@ class WorkerScripts {
   std::shared_ptr<ScriptStore> store_;
   std::shared_ptr<LibraryStore> libraries_;
   ScriptEngine engine_;
+  ScriptWaves waves_;
   std::vector<std::unique_ptr<Place>> places_;
   std::vector<Place*> free_places_;
   std::unordered_map<uint64_t, Line> lines_;

@@ -18,11 +18,15 @@ constexpr size_t kDifferingMax = 32'768;
 /// LMDB looks at all keys together that begin with the same 510 bytes.
 constexpr size_t kKeyBytesMax = 400;
 
+[[gnu::noinline]] bool has_many_elements(std::string_view key, std::string_view record) {
+  return has_kind(key, StoredKind::kRecord) && key.size() <= kKeyBytesMax &&
+         sibling_count(record) >= kManyElements;
+}
+
 /// Whether a record is worth being kept in parts.
 bool is_many(std::string_view key, std::string_view record) {
   constexpr size_t kElementBytesMin = 2;
-  return record.size() > kManyElements * kElementBytesMin && has_kind(key, StoredKind::kRecord) &&
-         key.size() <= kKeyBytesMax && sibling_count(record) >= kManyElements;
+  return record.size() > kManyElements * kElementBytesMin && has_many_elements(key, record);
 }
 
 }  // namespace

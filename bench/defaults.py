@@ -1,0 +1,65 @@
+"""What `./kindred up` gives, three nodes that sync each write, beside one redis-server with `appendfsync always`.
+50 connections, values of 100 bytes. The CPU of SETs is all that the servers take from their start to the end of
+their orderly stop, when nothing is left to write; but for that of the GETs. Medians of paired ratios."""
+
+import argparse
+import os
+
+import servers
+from hashes import THREE, tell
+from measure import cpu_seconds
+from redis_benchmark import redis_benchmark
+
+KEYS = 100_000
+NEW_KEYS = 2_000_000_000  # so many that hardly one is written twice
+CPU_MAX = {("SET", 1): 2.5, ("SET", 16): 3, ("GET", 1): 2, ("GET", 16): 2}
+SET_RATE_MIN = 0.5
+
+
+def children_seconds():
+    """The CPU of processes that have ended."""
+    return os.times().children_user + os.times().children_system
+
+
+def life(running, requests, keys, pipeline):
+    """Of each command in `requests`: how many a second, and microseconds of CPU each."""
+    rates, seconds = {}, {}
+    try:
+        running.start()
+        for name, count in requests.items():
+            before = cpu_seconds(running)
+            rates |= redis_benchmark(running.ports[0], "-t", name.lower(), "-n", count, "-r", keys, "-d", 100, "-P", pipeline)
+            seconds[name] = cpu_seconds(running) - before
+        before = children_seconds()
+        running.stop()
+        seconds["SET"] = children_seconds() - before - seconds.get("GET", 0)
+    finally:
+        running.destroy()
+    return {name: {"rate": rates[name], "CPU": seconds[name] * 1e6 / count} for name, count in requests.items()}
+
+
+def compare(requests, keys, pipeline, repetitions):
+    print(f"{requests['SET']:,} SETs over {keys:,} keys, pipelines of {pipeline}", flush=True)
+    runs = [[life(one, requests, keys, pipeline) for one in (THREE.servers(), servers.RedisServers(0, syncs=True))]
+            for _ in range(repetitions)]
+    for name in requests:
+        cpu, rate = ([[one[name][figure] for one in run] for run in runs] for figure in ("CPU", "rate"))
+        tell(f"{name}, CPU to redis's", cpu, most=CPU_MAX[name, pipeline] if keys == KEYS else float("inf"))
+        tell(f"{name}, rate to redis's", rate, least=SET_RATE_MIN if (name, pipeline) == ("SET", 1) else 0)
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="./kindred bench defaults", description=__doc__)
+    parser.add_argument("--repetitions", type=int, default=3)
+    parser.add_argument("--requests", type=int, default=1_000_000)
+    parser.add_argument("--new-keys", type=int, metavar="N", help="instead: so many keys that are written once each")
+    options = parser.parse_args()
+    if options.new_keys:
+        compare({"SET": options.new_keys}, NEW_KEYS, 16, options.repetitions)
+        return
+    for pipeline, gets in ((1, options.requests // 5), (16, options.requests)):
+        compare({"SET": options.requests, "GET": gets}, KEYS, pipeline, options.repetitions)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,60 @@
+// What a worker does at the end of each turn of its loop.
+#include "server/node/worker.h"
+
+namespace kindred {
+
+// Steps that storage answers set off, replies that let sessions go on, and commands that these then
+// run feed each other: around until all is still. What goes out leaves in one write each.
+void Worker::end_turn() {
+  if (driver_ && driver_->has_urgent_work()) {
+    driver_->flush();
+  }
+  clients_.process_gathered();
+  const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);
+  if (waits) {
+    turn_end_.nap();
+  }
+  bool again = true;
+  while (again) {
+    again = false;
+    if (driver_) {
+      again = driver_->deliver_storage();
+    }
+    if (wants_copy_news_) {
+      take_copy_news();
+    }
+    hub_.resume();
+    if (driver_) {
+      again = (!waits && driver_->shard().begin_batches(now_)) || again;
+      again = driver_->shard().wake_clients(now_) || again;
+      if (!waits || driver_->has_urgent_work()) {
+        driver_->flush();
+      }
+    }
+    again = clients_.pump() || again;
+  }
+  if (driver_ && clients_.batch_delay().has_many_clients() && config_->batch_delay_us != 0) {
+    driver_->shard().hold_batches();
+    if (syncs_writes()) {
+      const auto& metrics = driver_->shard().metrics();
+      hub_.scripts().waves().note_busy({metrics.coordinated_reads, metrics.coordinated_writes},
+                                       now_.mono_us / 1000);
+    }
+  }
+  if (is_progress_due_) {
+    tell_progress();
+  }
+  for (size_t worker = 0; worker < outboxes_.size(); ++worker) {
+    if (!outboxes_[worker].empty()) {
+      workers_[worker]->mailbox_.post(&outboxes_[worker]);
+    }
+  }
+  if (driver_ && !tick_.active() && driver_->shard().needs_tick()) {
+    tick_.start(Shard::kTickMs, Shard::kTickMs);
+  }
+  if (driver_ && !driver_->large_work().empty() && !large_work_time_.active()) {
+    large_work_time_.start(LargeWork::kTellUs / 1000, LargeWork::kTellUs / 1000);
+  }
+}
+
+}  // namespace kindred
