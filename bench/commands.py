@@ -82,7 +82,7 @@ def measure(port, redis_port, load):
 def main():
     parser = argparse.ArgumentParser(prog="./kindred bench commands", description=__doc__)
     parser.add_argument("--repetitions", type=int, default=3)
-    parser.add_argument("--requests", type=int, default=20_000)
+    parser.add_argument("--requests", type=int, default=20_480, help="a multiple of 64, or redis-benchmark may fail at its end")
     parser.add_argument("--pipeline", type=int, default=1)
     options = parser.parse_args()
     runs, redis = [], servers.RedisServers(replicas=0)

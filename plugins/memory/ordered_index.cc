@@ -338,7 +338,7 @@ void OrderedIndex::prefetch(std::span<const std::string_view> keys) const {
         [data = entries.data()](std::size_t at) { return data[at].prefix; });
     position.entry = entry;
     remember(searches[i].prefix, position);
-    if (entry < entries.size()) {
+    if (entry < entries.size() && entries[entry].prefix == searches[i].prefix) {
       prefetch_record(entries[entry].record);
     }
   }

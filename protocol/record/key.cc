@@ -1,6 +1,7 @@
 #include "protocol/record/key.h"
 
 #include <algorithm>
+#include <cstring>
 #include <tuple>
 
 #include "protocol/record/bytes.h"
@@ -25,6 +26,24 @@ size_t position_bytes(NodeId hint_for) {
 }
 
 // Most significant byte first, so that bytes compare like numbers.
+/// From kHalf to twice as many bytes, in two pieces that may overlap.
+template <size_t kHalf>
+void store_halves(char* to, std::string_view bytes) {
+  std::memcpy(to, bytes.data(), kHalf);
+  std::memcpy(to + bytes.size() - kHalf, bytes.data() + bytes.size() - kHalf, kHalf);
+}
+
+/// For most names a call would cost more than the copy.
+void store_name(char* to, std::string_view name) {
+  if (name.size() >= 8 && name.size() <= 16) {
+    store_halves<8>(to, name);
+  } else if (name.size() > 16 && name.size() <= 32) {
+    store_halves<16>(to, name);
+  } else {
+    store_bytes(to, name);
+  }
+}
+
 char* store_be16(char* to, uint16_t value) {
   return store_le(to, __builtin_bswap16(value));
 }
@@ -121,7 +140,7 @@ void encode_stored_key(const KeyRef& key, std::string* out) {
     *to = static_cast<char>(StoredKind::kRecord);
     store_be64(store_be16(to + 1, key.slot), key.hash);
     to[kPositionBytes] = static_cast<char>(key.key.size());
-    store_bytes(to + kPositionBytes + 1, key.key);
+    store_name(to + kPositionBytes + 1, key.key);
     return;
   }
   encode_any_key(key, out);

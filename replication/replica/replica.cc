@@ -375,15 +375,15 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
 
 /// Acknowledges what is stored, now or when storing ends.
 void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack) {
-  task.ack = ack;
   if (status == StoreStatus::kPending) {
+    task.ack = ack;
     return;
   }
-  if (status == StoreStatus::kFailed && !KINDRED_BUG(full_disk_acks)) {
-    task.ack.status = AckStatus::kFailed;
-  }
   const NodeId from = task.from;
-  const ReplicateAck told = task.ack;
+  ReplicateAck told = ack;
+  if (status == StoreStatus::kFailed && !KINDRED_BUG(full_disk_acks)) {
+    told.status = AckStatus::kFailed;
+  }
   table_.free(task);
   acknowledge(from, told);
 }

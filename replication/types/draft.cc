@@ -152,7 +152,7 @@ std::string Draft::program() const {
     program.keys.push_back({key.ref, !KINDRED_BUG(script_watches_writes_alone), key.witness});
   }
   std::swap(program.keys.front(), program.keys[first]);
-  program.actions = actions_;
+  program.actions.assign(actions_.begin(), actions_.end());
   for (Action& action : program.actions) {
     action.key = action.key == first ? 0 : action.key == 0 ? first : action.key;
     if (KINDRED_BUG(script_watches_writes_alone)) {

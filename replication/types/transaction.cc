@@ -322,8 +322,9 @@ bool decode_program(std::string_view bytes, TransactionProgram* program) {
     const auto key = taker.take<uint16_t>();
     const auto first = taker.take<uint8_t>();
     const auto link = static_cast<Link>(first >> kKindBits);
-    TransactionProgram::Action& entry =
-        program->actions.emplace_back(TransactionProgram::Action{key, {}, link});
+    TransactionProgram::Action& entry = program->actions.emplace_back();
+    entry.key = key;
+    entry.link = link;
     Operation& action = entry.operation;
     action.kind = static_cast<OpKind>(first & ((1U << kKindBits) - 1));
     action.modification = static_cast<Modification>(taker.take<uint8_t>());

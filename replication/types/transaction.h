@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -65,8 +66,8 @@ struct TransactionProgram {
     /// else nothing of the program is written.
     std::optional<bool> expected = std::nullopt;
   };
-  std::vector<Key> keys;  // the operation's own comes first
-  std::vector<Action> actions;
+  boost::container::small_vector<Key, 1> keys;  // the operation's own comes first
+  boost::container::small_vector<Action, 1> actions;
 };
 
 /// Programs and their outcomes as an operation's and an outcome's value carry them. Decoding is

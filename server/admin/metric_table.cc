@@ -38,6 +38,8 @@ constexpr MetricSpec kMetrics[] = {
      [](Figures f) { return number(f.node.sum.sessions.exec_not_isolated); }},
     {"kindred_scripts_not_isolated_total", kCounter, "scripts_not_isolated", "Scripts that ran command after command.",
      [](Figures f) { return number(f.node.sum.sessions.scripts_not_isolated); }},
+    {"kindred_scripts_in_waves_total", kCounter, "scripts_in_waves", "Scripts that waited to share syncs with others.",
+     [](Figures f) { return number(f.node.sum.sessions.scripts_in_waves); }},
 
     {"kindred_memory_used_bytes", kGauge, "used_memory", "Memory in use by the allocator's count.",
      [](Figures f) { return number(f.process.used_bytes); }},

@@ -102,7 +102,10 @@ class RunAsOne final : public Stages {
   /// `keys` view the names of the `watched` ones, or the queue.
   RunAsOne(std::vector<KeyRef> keys, std::vector<WatchedKey> watched,
            std::vector<TransactionProgram::Action> actions)
-      : keys_(std::move(keys)), watched_(std::move(watched)), program_{{}, std::move(actions)} {}
+      : keys_(std::move(keys)), watched_(std::move(watched)) {
+    program_.actions.assign(std::make_move_iterator(actions.begin()),
+                            std::make_move_iterator(actions.end()));
+  }
 
  private:
   void begin(Call& call) override {
@@ -125,7 +128,8 @@ class RunAsOne final : public Stages {
     key_ = request.key.key;
     request.key.key = key_;
     request.value = program;
-    request.quorum = quorum_of_actions(call.hub(), request.key, program_.actions);
+    request.quorum = quorum_of_actions(call.hub(), request.key,
+                                       {program_.actions.data(), program_.actions.size()});
     ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
       tell(answered, outcomes.front());
     });

@@ -124,9 +124,9 @@ bool ScriptRun::carry_out(Call& call) {
     return false;
   }
   const std::span<const std::string_view> args = place_->runner->arguments();
-  std::vector<std::string_view> names;
+  boost::container::small_vector<std::string_view, 2> names;
   for_each_key(*spec, args, [&](size_t index) { names.push_back(args[index]); });
-  return has_keys(call, *spec, names) && run_on_keys(call, *spec);
+  return has_keys(call, *spec, {names.data(), names.size()}) && run_on_keys(call, *spec);
 }
 
 /// Each once, in their order, and at most one more than a draft may have.

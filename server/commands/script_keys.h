@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -51,7 +52,7 @@ class ScriptKeys final : public ActionPerformer {
  private:
   SessionHub& hub_;
   Draft draft_;
-  std::vector<const CommandSpec*> specs_;  // of the draft's actions
+  boost::container::small_vector<const CommandSpec*, 4> specs_;  // of the draft's actions
   std::vector<std::string> missing_;
   bool has_met_other_database_ = false;
 };

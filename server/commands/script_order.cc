@@ -13,9 +13,14 @@ namespace kindred {
 
 /// The session goes on to parse other commands, in the memory that these were received into.
 void ScriptRun::copy_arguments() {
-  own_arguments_.assign(request_.begin(), request_.end());
-  own_request_.assign(own_arguments_.begin(), own_arguments_.end());
-  request_ = own_request_;
+  for (const std::string_view argument : request_) {
+    own_arguments_.insert(own_arguments_.end(), argument.begin(), argument.end());
+  }
+  const char* next = own_arguments_.data();
+  for (const std::string_view argument : request_) {
+    own_request_.emplace_back(std::exchange(next, next + argument.size()), argument.size());
+  }
+  request_ = {own_request_.data(), own_request_.size()};
   args_ = request_.last(args_.size());
   key_names_ = request_.first(request_.size() - args_.size()).last(key_names_.size());
 }
@@ -24,6 +29,9 @@ void ScriptRun::enter_line(Call& call) {
   is_in_line_ = true;
   if (hub_.scripts().enter_line(line_, line_token_, this)) {
     return begin_in_wave(call);
+  }
+  if (static_cast<ScriptRun*>(hub_.scripts().line(line_).front().script)->wait_ == Wait::kWave) {
+    hub_.scripts().waves().hurry();
   }
   wait_ = Wait::kLine;
   call.note_waits();
@@ -46,7 +54,7 @@ void ScriptRun::take_turn(Call& call) {
 /// Only a script that is behind no other waits for a wave: a line or a pipeline would wait anew for
 /// each.
 void ScriptRun::begin_in_wave(Call& call) {
-  if (reads_quorum_ || wait_ == Wait::kAlone || !session_.has_one_command() ||
+  if (reads_quorum_ || wait_ == Wait::kAlone || holds_arguments() || !session_.has_one_command() ||
       !hub_.scripts().waves().waits(session_.info().id, line_token_, call.service().mono_ms())) {
     return begin_in_turn(call);
   }

@@ -363,7 +363,7 @@ void ScriptRun::end_script(Call& call) {
   if (!runs_apart_ && is_abandoned(call)) {
     place_->runner->abort("the script's client is gone");
   }
-  if (keys_.has_written()) {
+  if (reads_quorum_ && keys_.has_written()) {  // else it is known as a writer
     hub_.scripts().note_writer(script_.id());
   }
   const bool was_killed = place_->runner->is_aborted();
@@ -400,7 +400,8 @@ void ScriptRun::write(Call& call) {
   Operation request = keys_.draft().transaction(claim_.has_value());
   written_key_ = request.key.key;
   request.key.key = written_key_;
-  asked_.assign(1, Asked{});
+  asked_.clear();
+  asked_.emplace_back();
   asked_.front().access = hub_.access_of(request);
   asked_.front().bucket = KeyConflicts::bucket_of(request.key.hash);
   missing_ = 1;

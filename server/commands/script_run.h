@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -150,8 +151,9 @@ class ScriptRun final : public Task, private RunningScript {
   std::span<const std::string_view> request_;
   std::span<const std::string_view> key_names_;
   std::span<const std::string_view> args_;
-  std::vector<std::string> own_arguments_;     // what these are views of, if not of the input
-  std::vector<std::string_view> own_request_;  // of own_arguments_
+  boost::container::small_vector<char, 128>
+      own_arguments_;  // what these are views of, if not of the input
+  boost::container::small_vector<std::string_view, 8> own_request_;  // of own_arguments_
   bool reads_only_;
   bool is_of_queue_;
   End end_ = End::kNotYet;
@@ -188,7 +190,7 @@ class ScriptRun final : public Task, private RunningScript {
   WorkerScripts::Place* place_ = nullptr;
   ScriptKeys own_keys_;
   ScriptKeys& keys_;  // those, or the queue's
-  std::vector<Asked> asked_;
+  boost::container::small_vector<Asked, 1> asked_;
   std::vector<std::string> keys_before_;  // of a try that has lost, where they were many
   size_t missing_ = 0;
   bool is_asking_ = false;                // answers may come within the call that asks

@@ -204,6 +204,7 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "exec_not_isolated", sessions.exec_not_isolated);
   line(out, "scripts_not_isolated", sessions.scripts_not_isolated);
+  line(out, "scripts_in_waves", sessions.scripts_in_waves);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
   line(out, "pubsub_channels", figures.sum.listened_count(ListenKind::kChannel));

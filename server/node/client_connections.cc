@@ -29,22 +29,19 @@ struct ClientConnections::Client final : TcpHandler {
 
   void received(size_t bytes) override {
     session->commit(bytes);
-    if (bytes > kGatheredBytesMax || gathered_bytes != 0) {
-      return process(bytes);
+    if (std::exchange(gathered_bytes, gathered_bytes + bytes) == 0) {
+      owner.gathered_.push_back(session->id());
     }
-    gathered_bytes = bytes;
-    owner.gathered_.push_back(session->id());
+    if (gathered_bytes > kGatheredBytesMax) {
+      owner.process_gathered();  // behind those that came before
+    }
   }
 
   void process_gathered() {
-    if (gathered_bytes != 0) {
-      process(0);
+    const size_t bytes = std::exchange(gathered_bytes, 0);
+    if (bytes == 0) {
+      return;
     }
-  }
-
-  /// `bytes` were read just now.
-  void process(size_t bytes) {
-    bytes += std::exchange(gathered_bytes, 0);
     owner.before_commands_();
     const uint64_t now_us = owner.hub_.service().mono_us();
     owner.batch_delay_.note_read(in_batches, now_us);

@@ -44,7 +44,8 @@ std::optional<uint64_t> SessionHub::next_wait_ms() const {
 void SessionHub::look_at_waits() {
   const uint64_t now_ms = service_->mono_ms();
   if (ScriptWaves& waves = scripts().waves(); waves.due_ms().value_or(UINT64_MAX) <= now_ms) {
-    for (const ClientToken token : waves.take_wave(now_ms)) {
+    for (const ClientToken token : waves.take_wave()) {
+      ++stats_.scripts_in_waves;
       answer_next_turn(token);
     }
   }

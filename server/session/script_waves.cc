@@ -5,8 +5,9 @@
 
 namespace kindred {
 
-// A wave waits for three quarters of the clients that send scripts, at most. So a few that send one
-// after the other don't wait for scripts that can't come.
+// A few clients that send one script after the other must not wait for scripts that can't come. So
+// a wave waits for three quarters of the connections at most; and as a few threads may use many of
+// those, for little more than did come.
 void ScriptWaves::note_busy(const Requests& requests, uint64_t now_ms) {
   const uint64_t period_ms = now_ms - period_began_ms_;
   if (period_ms < kPeriodMs) {
@@ -15,7 +16,8 @@ void ScriptWaves::note_busy(const Requests& requests, uint64_t now_ms) {
   const uint64_t writes = std::max(scripts_, requests.writes - before_.writes);
   const bool mostly_reads = requests.reads - before_.reads >= kReadsPerWriteMin * writes;
   const bool scripts_meet = scripts_ * kGapMs >= 2 * period_ms;
-  wave_size_ = mostly_reads && scripts_meet ? std::min(clients_.size() * 3 / 4, kScriptsMax) : 0;
+  size_max_ = std::min(size_max_ + 1, kScriptsMax);
+  wave_size_ = mostly_reads && scripts_meet ? std::min(clients_.size() * 3 / 4, size_max_) : 0;
   period_began_ms_ = now_ms;
   before_ = requests;
   scripts_ = 0;
@@ -33,6 +35,7 @@ bool ScriptWaves::waits(uint64_t client_id, ClientToken token, uint64_t now_ms) 
   if (wave_size_ < 2) {
     return false;
   }
+  first_came_ms_ = waiting_.empty() ? now_ms : first_came_ms_;
   waiting_.push_back(token);
   return true;
 }
@@ -41,11 +44,14 @@ std::optional<uint64_t> ScriptWaves::due_ms() const {
   if (waiting_.empty()) {
     return std::nullopt;
   }
-  return last_wave_ms_ + (waiting_.size() < wave_size_ ? kGapMs : 0);
+  return first_came_ms_ + (waiting_.size() < wave_size_ && !is_hurried_ ? kGapMs : 0);
 }
 
-std::vector<ClientToken> ScriptWaves::take_wave(uint64_t now_ms) {
-  last_wave_ms_ = now_ms;
+std::vector<ClientToken> ScriptWaves::take_wave() {
+  const bool was_hurried = std::exchange(is_hurried_, false);
+  if (!was_hurried && waiting_.size() < wave_size_) {
+    size_max_ = wave_size_ = waiting_.size();
+  }
   return std::exchange(waiting_, {});
 }
 

@@ -13,7 +13,7 @@ namespace kindred {
 /// No answer depends on it. One thread, the worker's.
 class ScriptWaves {
  public:
-  /// From one wave to the next, at most.
+  /// No script waits longer.
   static constexpr uint64_t kGapMs = 8;
   /// A larger wave would save little more.
   static constexpr size_t kScriptsMax = 8;
@@ -33,9 +33,11 @@ class ScriptWaves {
   /// A script that is expected to write is about to begin. True: `token` will be in take_wave().
   [[nodiscard]] bool waits(uint64_t client_id, ClientToken token, uint64_t now_ms);
   void stop_waiting(ClientToken token) { std::erase(waiting_, token); }
+  /// Something waits behind a script: the wave is due at once.
+  void hurry() { is_hurried_ = !waiting_.empty(); }
   /// When the next wave is due; nothing where no script waits.
   std::optional<uint64_t> due_ms() const;
-  [[nodiscard]] std::vector<ClientToken> take_wave(uint64_t now_ms);
+  [[nodiscard]] std::vector<ClientToken> take_wave();
 
  private:
   uint64_t period_began_ms_ = 0;
@@ -43,7 +45,10 @@ class ScriptWaves {
   uint64_t scripts_ = 0;           // of this period
   std::vector<uint64_t> clients_;  // that sent them; no more than it takes for a full wave
   size_t wave_size_ = 0;           // below 2: no waves
-  uint64_t last_wave_ms_ = 0;
+  size_t size_max_ =
+      kScriptsMax;  // what the last wave had that waited in vain, and one more each period
+  bool is_hurried_ = false;
+  uint64_t first_came_ms_ = 0;  // of those that wait
   std::vector<ClientToken> waiting_;
 };
 

@@ -23,7 +23,7 @@ TransactionProgram::Key watched_key(const Node& node, std::string_view key, cons
 /// Adds one to each of the keys.
 Operation add_to(const std::vector<TransactionProgram::Key>& keys) {
   TransactionProgram program;
-  program.keys = keys;
+  program.keys.assign(keys.begin(), keys.end());
   for (size_t i = 0; i < keys.size(); ++i) {
     program.actions.push_back(add_one_to(i));
   }

@@ -415,6 +415,21 @@ TEST_F(FlowTest, KeysOfAPipelineAreFetchedAhead) {
   EXPECT_EQ(service().prefetches(), 3U);
 }
 
+TEST_F(FlowTest, WhatIsParsedAheadRunsOnceAndKeepsItsError) {
+  const std::string bytes = line("GET a") + "*1\r\nxyz\r\n";
+  session_.process();
+  session_.commit(bytes.copy(session_.writable(bytes.size()).data(), bytes.size()));
+  std::vector<KeyRef> keys;
+  session_.parse_ahead(&keys);
+  session_.parse_ahead(&keys);
+  ASSERT_EQ(keys.size(), 1U);
+  EXPECT_EQ(keys.front().key, "a");
+  EXPECT_TRUE(service().asked().empty());
+  session_.process();
+  service().answer_value(0, "v");
+  EXPECT_THAT(sent(session_), testing::StartsWith("$1\r\nv\r\n-ERR Protocol error"));
+}
+
 TEST_F(FlowTest, ProtocolErrorsComeAfterTheRepliesBeforeThem) {
   receive(session_, line("GET a") + "*1\r\nxyz\r\n");
   EXPECT_EQ(session_.output(), "");

@@ -61,6 +61,48 @@ class ScriptOrderTest : public testing::Test {
   std::map<std::string, size_t> last_asked_;
 };
 
+/// A script on "a" waits for its wave.
+class ScriptInWaveTest : public ScriptOrderTest {
+ protected:
+  void SetUp() override {
+    begin_write("a");  // now it is known to write
+    after_write("a");
+    ScriptWaves& waves = worker_.hub().scripts().waves();
+    waves.note_busy({}, worker_.service().mono_ms());
+    for (uint64_t client = 0; client < 50; ++client) {
+      ASSERT_FALSE(waves.waits(client, client, worker_.service().mono_ms()));
+    }
+    worker_.service().pass_ms(ScriptWaves::kPeriodMs);
+    waves.note_busy({.reads = 3000}, worker_.service().mono_ms());
+    receive(session_, script_on("a"));
+    ASSERT_THAT(news_after_ms(0), IsEmpty());
+  }
+  std::vector<std::string> news_after_ms(uint64_t ms) {
+    worker_.service().pass_ms(ms);
+    if (worker_.hub().next_wait_ms().value_or(UINT64_MAX) <= worker_.service().mono_ms()) {
+      worker_.hub().look_at_waits();
+    }
+    return news();
+  }
+};
+
+TEST_F(ScriptInWaveTest, ItBeginsWithThoseThatCameMeanwhile) {
+  receive(worker_.connect(), script_on("b"));
+  EXPECT_THAT(news_after_ms(ScriptWaves::kGapMs - 1), IsEmpty());
+  EXPECT_THAT(news_after_ms(1), ElementsAre("read a", "read b"));
+  EXPECT_EQ(worker_.hub().stats().scripts_in_waves, 2U);
+}
+
+TEST_F(ScriptInWaveTest, ItHoldsUpNoCommandOfItsConnection) {
+  receive(session_, line("GET b"));
+  EXPECT_THAT(news_after_ms(0), ElementsAre("read a"));
+}
+
+TEST_F(ScriptInWaveTest, ItHoldsUpNoScriptOnItsKey) {
+  receive(worker_.connect(), script_on("a"));
+  EXPECT_THAT(news_after_ms(0), ElementsAre("read a"));
+}
+
 TEST_F(ScriptOrderTest, OtherKeysGoOnOnceItHasRun) {
   receive(session_, script_on("a") + line("GET b") + script_on("c"));
   EXPECT_THAT(news(), ElementsAre("read a")) << "nobody knows yet what it touches";

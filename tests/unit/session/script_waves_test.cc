@@ -18,10 +18,11 @@ class ScriptWavesTest : public testing::Test {
   void pass(const Load& load) {
     waves_.note_busy(requests_, now_ms_);
     for (uint64_t script = 0; script < load.scripts; ++script) {
-      static_cast<void>(waves_.waits(script % load.clients, script, now_ms_));
+      if (waves_.waits(script % load.clients, script, now_ms_)) {
+        waves_.stop_waiting(script);
+      }
     }
     now_ms_ += ScriptWaves::kPeriodMs;
-    static_cast<void>(waves_.take_wave(now_ms_));
     requests_.reads += load.reads;
     requests_.writes += load.writes;
     waves_.note_busy(requests_, now_ms_);
@@ -39,7 +40,7 @@ TEST_F(ScriptWavesTest, ScriptsAmongManyReadsWaitForTheGapAtMost) {
   ASSERT_TRUE(waits(1) && waits(2) && waits(3));
   waves_.stop_waiting(2);
   EXPECT_EQ(waves_.due_ms(), now_ms_ + ScriptWaves::kGapMs);
-  EXPECT_THAT(waves_.take_wave(now_ms_), testing::ElementsAre(1, 3));
+  EXPECT_THAT(waves_.take_wave(), testing::ElementsAre(1, 3));
 }
 
 TEST_F(ScriptWavesTest, AWaveIsFullWithMostOfTheClients) {
@@ -48,6 +49,17 @@ TEST_F(ScriptWavesTest, AWaveIsFullWithMostOfTheClients) {
   EXPECT_GT(waves_.due_ms(), now_ms_);
   ASSERT_TRUE(waits(3));
   EXPECT_EQ(waves_.due_ms(), now_ms_);
+}
+
+TEST_F(ScriptWavesTest, FewThreadsOnManyConnectionsWaitInVainOnceAPeriod) {
+  for (int period = 0; period < 3; ++period) {
+    pass({});
+    for (const uint64_t wait_ms : {ScriptWaves::kGapMs, uint64_t{0}, uint64_t{0}}) {
+      ASSERT_TRUE(waits(1) && waits(2) && waits(3));
+      EXPECT_EQ(waves_.due_ms(), now_ms_ + wait_ms);
+      EXPECT_EQ(waves_.take_wave().size(), 3U);
+    }
+  }
 }
 
 TEST_F(ScriptWavesTest, NoneWaitsWhereNothingIsGained) {
