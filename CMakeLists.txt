@@ -37,8 +37,6 @@ add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror
 # Release keeps assertions of invariants (KINDRED_ASSERT) and, but for hot rooms, frame pointers for profilers.
 # No library replaces a function of ours, so also those that other files call may be inlined.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-semantic-interposition -fno-plt -fno-omit-frame-pointer -DNDEBUG")
-# GCC collects its garbage from 1 GB on, not from 128 MB: a tenth less time.
-add_compile_options("$<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>")
 if(KINDRED_SANITIZE)
   add_compile_options(-fsanitize=${KINDRED_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${KINDRED_SANITIZE})

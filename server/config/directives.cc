@@ -285,7 +285,7 @@ constexpr Directive kDirectives[] = {
      set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
     {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
      "With a dozen busy clients or more, a worker waits up to so long while their requests keep coming, "
-     "so that these share messages and syncs. 0: never.",
+     "so that these share messages and syncs. 0: never, nor do scripts wait for each other.",
      set_number<&Config::batch_delay_us, 0, 10'000>, print_number<&Config::batch_delay_us>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
      "How long a request waits for its quorum.",
