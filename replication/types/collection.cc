@@ -293,7 +293,28 @@ bool Collection::prune(std::span<const ActorId> in_use) {
   return kindred::prune(head_, std::vector<ActorId>(kept.begin(), kept.end()));
 }
 
+// One by one, each element of a batch would wait for memory three times: for a leaf of each index,
+// and for what it replaces.
+void Collection::prefetch(const State& change) const {
+  constexpr size_t kDotsMax = 256;  // more would push each other out of the cache
+  if (change.siblings.size() < 2 || change.context.dots().size() > kDotsMax || is_list()) {
+    return;
+  }
+  for (const Dot& dot : change.context.dots()) {
+    by_dot_.prefetch(dot.stamp);
+  }
+  for (const Sibling& sibling : change.siblings) {
+    if (sibling.type == kTypeHash || sibling.type == kTypeSet) {
+      by_name_.prefetch(NameOrder::key(sibling));
+    }
+  }
+  for (const Dot& dot : change.context.dots()) {
+    by_dot_.visit_key(dot.stamp, [](const Sibling& element) { __builtin_prefetch(&element); });
+  }
+}
+
 Collection::Joined Collection::join(const State& change) {
+  prefetch(change);
   Joined joined;
   for (const Dot& dot : change.context.dots()) {
     if (const Sibling* known = change.find(dot) == nullptr ? find(dot) : nullptr;

@@ -99,6 +99,7 @@ class Collection {
   const Sibling* add(const Sibling& sibling);
   /// One that find() gave.
   void remove(const Sibling* sibling);
+  void prefetch(const State& change) const;
   /// Takes in another's context and floor. Adds the dots of what goes with that to `removed`, which
   /// may be null.
   void join_head(const State& other, std::vector<Dot>* removed = nullptr);

@@ -224,6 +224,7 @@ class RankedElements {
     for (size_t at = 0; at < std::min(sizeof(Leaf), sizeof(Branch)); at += kLineBytes) {
       __builtin_prefetch(reinterpret_cast<const char*>(tree.node.get()) + at);
     }
+    asm volatile("");  // or GCC drops the calls of functions that do no more than this
   }
 
   template <typename Kind>

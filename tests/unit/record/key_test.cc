@@ -33,6 +33,16 @@ TEST(KeyTest, GoldenBytes) {
   EXPECT_EQ(hex(stored(make_key("foo", 256))), "012f96ab6e5f64077e7d8a03666f6f");
 }
 
+TEST(KeyTest, MemoryThatIsUsedAgainGetsTheSameBytes) {
+  RandomStates random(1);
+  for (size_t size = 0; size < 40; ++size) {
+    const std::string name = random.bytes(size);
+    std::string used(size + kStoredKeyOverhead, 'x');
+    encode_stored_key(make_key(name, 64), &used);
+    EXPECT_EQ(used, stored(make_key(name, 64))) << size;
+  }
+}
+
 TEST(KeyTest, ShortKeysCostTwelveBytesMore) {
   EXPECT_EQ(stored(make_key(std::string(254, 'k'), 256)).size(), 254 + kStoredKeyOverhead);
 }
