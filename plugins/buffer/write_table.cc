@@ -84,7 +84,7 @@ WriteTable::Item* WriteTable::look_up(std::string_view key, std::uint32_t hash) 
 std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
                                    std::uint32_t* absent) const {
   constexpr std::size_t kLineBytes = 64;
-  constexpr std::size_t kValueBytesMax = 6 * kLineBytes;  // the processor goes on by itself
+  constexpr std::size_t kNearBytesMax = 6 * kLineBytes;  // the processor goes on by itself
   const std::size_t mask = slots_.size() - 1;
   for (const std::uint32_t hash : hashes) {
     __builtin_prefetch(&slots_[hash & mask]);
@@ -107,7 +107,7 @@ std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
   for (const Item* item : std::span(items, found)) {
     const std::span<const char> block = item->written.block();
     for (std::size_t at = 0;
-         !block.empty() && at < std::min(block.size() + kLineBytes, kValueBytesMax);
+         !block.empty() && at < std::min(block.size() + kLineBytes, kNearBytesMax);
          at += kLineBytes) {
       __builtin_prefetch(&block[std::min(at, block.size() - 1)]);
     }
