@@ -14,7 +14,7 @@ endif()
 
 option(KINDRED_TESTS "Build tests" ON)
 option(KINDRED_BENCH "Build microbenchmarks" ON)
-option(KINDRED_INLINE_MORE "Give GCC its options for the rooms that every request passes" ON)
+option(KINDRED_JOIN_ROOMS "Compile all rooms of the server in a few large parts (conf/rooms.cmake)" OFF)
 option(KINDRED_FUZZ "Build libFuzzer targets (clang only)" OFF)
 option(KINDRED_BUG_BANK "Compile the deliberate bugs in (tests only, never a server for users)" OFF)
 set(KINDRED_SANITIZE "" CACHE STRING "Comma-separated sanitizers, such as address,undefined")
@@ -58,48 +58,18 @@ function(kindred_compile_apart)
   endif()
 endfunction()
 
-# For rooms that every request passes: it goes through some hundred small functions, and calling one
-# costs as much as what many of them do. So more of them are inlined.
-# Loops are short, and not worth vectors. Profile them with `perf record --call-graph dwarf`.
-if(KINDRED_INLINE_MORE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release")
-  set(KINDRED_HOT_OPTIONS -O3 -fvect-cost-model=very-cheap -fomit-frame-pointer
-      # Else GCC takes what lies behind ten branches for rare, and compiles it for size: most of a flat function.
-      --param=hot-bb-frequency-fraction=1000000000)
-endif()
-
-# Most of a file's time goes into its headers, so unity builds join up to 40. In a hot room the first 8 stay
-# by themselves: what is compiled flat there would take in all the rest.
-function(kindred_join name is_hot)
-  set(place 0)
-  if(is_hot)
-    set(place 32)
-  endif()
-  foreach(source ${ARGN})
-    math(EXPR group "${place} / 40")
-    math(EXPR place "${place} + 1")
-    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
-  endforeach()
-  set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
-endfunction()
-
-# kindred_library(NAME SOURCES ... DEPENDS ... [APART ...] [HOT]): one room, one static library, included
-# from the root. Sources in APART are compiled by themselves where others are joined (unity builds):
-# they use a name for something of their own that another source uses too. HOT: see above; what a request
-# passes should stand first, so that it is joined.
+# kindred_library(NAME SOURCES ... DEPENDS ... [APART ...]): a static library, included from the root. Sources in
+# APART are compiled by themselves where others are joined (unity builds): they use a name for something of their
+# own that another source uses too.
 function(kindred_library name)
-  cmake_parse_arguments(ARG "HOT" "" "SOURCES;DEPENDS;APART" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;DEPENDS;APART" ${ARGN})
   kindred_compile_apart(${ARG_APART})
   add_library(${name} STATIC ${ARG_SOURCES})
-  kindred_join(${name} ${ARG_HOT} ${ARG_SOURCES})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 40)  # most of a file's time goes into its headers
   target_include_directories(${name} PUBLIC ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC ${ARG_DEPENDS})
-  set(headers kindred_precompiled)
-  if(ARG_HOT AND KINDRED_HOT_OPTIONS)
-    target_compile_options(${name} PRIVATE ${KINDRED_HOT_OPTIONS})
-    set(headers kindred_hot_precompiled)
-  endif()
   if(KINDRED_PRECOMPILED_HEADERS)
-    target_precompile_headers(${name} REUSE_FROM ${headers})
+    target_precompile_headers(${name} REUSE_FROM kindred_precompiled)
   endif()
 endfunction()
 
@@ -136,11 +106,6 @@ if(KINDRED_PRECOMPILED_HEADERS)
   add_compile_definitions(BOOST_ALL_NO_LIB _FILE_OFFSET_BITS=64)  # some libraries bring these; all must agree
   add_library(kindred_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)
   target_precompile_headers(kindred_precompiled PRIVATE ${kindred_headers})
-  if(KINDRED_HOT_OPTIONS)  # GCC optimises a file by the options of its precompiled header
-    add_library(kindred_hot_precompiled STATIC ${PROJECT_BINARY_DIR}/precompiled.cc)
-    target_compile_options(kindred_hot_precompiled PRIVATE ${KINDRED_HOT_OPTIONS})
-    target_precompile_headers(kindred_hot_precompiled PRIVATE ${kindred_headers})
-  endif()
 endif()
 if(KINDRED_PRECOMPILED_HEADERS AND KINDRED_TESTS)
   # A program, because those are compiled with other options than libraries.
@@ -149,6 +114,7 @@ if(KINDRED_PRECOMPILED_HEADERS AND KINDRED_TESTS)
   target_precompile_headers(kindred_test_precompiled PRIVATE ${kindred_headers} <gmock/gmock.h> <gtest/gtest.h>)
 endif()
 
+include(conf/rooms.cmake)
 foreach(folder replication protocol plugins server tests bench)
   if(EXISTS ${PROJECT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

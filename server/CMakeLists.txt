@@ -6,7 +6,7 @@ foreach(list_file ${rooms})
 endforeach()
 
 add_executable(kindred-server main.cc)
-target_link_libraries(kindred-server PRIVATE
+target_link_libraries(kindred-server PRIVATE ${KINDRED_PARTS}
   kindred_buffer kindred_config kindred_io kindred_large_values kindred_lmdb kindred_log kindred_memory kindred_plugin_api kindred_redis
   kindred_resolvers kindred_rocksdb kindred_server_node)
 if(NOT KINDRED_SANITIZE)  # sanitizers have an allocator of their own

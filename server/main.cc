@@ -17,7 +17,7 @@
 #include "server/config/load.h"
 #include "server/io/loop.h"
 #include "server/log/log.h"
-#include "server/node/node.h"
+#include "server/node/serve.h"
 
 namespace kindred {
 namespace {
@@ -94,19 +94,12 @@ int run_node(const Config& config) {
                 "'; known:" + known);
   }
   log->notice("Kindred " KINDRED_VERSION " starts with the " + config.storage_engine + " engine");
-  for (NextRun next;;) {
-    const std::unique_ptr<Node> node =
-        Node::open({config, KINDRED_VERSION, &engines, &resolvers, log.get(), next}, &error);
-    if (node == nullptr) {
-      log->warning(error);
-      return config.logfile.empty() ? 1 : fail(error);  // one line on the terminal
-    }
-    const int exit_code = node->run();
-    if (exit_code != 0 || !node->next_run()) {
-      return exit_code;
-    }
-    next = *node->next_run();
+  const int exit_code = serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
+  if (!error.empty()) {
+    log->warning(error);
+    return config.logfile.empty() ? exit_code : fail(error);  // one line on the terminal
   }
+  return exit_code;
 }
 
 int run(const std::vector<std::string>& arguments) {

@@ -5,9 +5,8 @@ target_include_directories(kindred_plugin_sdk INTERFACE
 target_compile_features(kindred_plugin_sdk INTERFACE cxx_std_20)
 set_target_properties(kindred_plugin_sdk PROPERTIES EXPORT_NAME plugin_sdk)
 
-kindred_library(kindred_plugin_api
-  SOURCES identity.cc loader.cc plugin_engine.cc plugin_resolver.cc registry.cc
-          resolver_registry.cc
+kindred_room(kindred_plugin_api
+  COLD identity.cc loader.cc plugin_engine.cc plugin_resolver.cc registry.cc resolver_registry.cc
   DEPENDS kindred_plugin_sdk ${CMAKE_DL_LIBS})
 
 # cmake --install BUILD --component plugin-sdk

@@ -1,3 +1,3 @@
-kindred_library(kindred_large_values
-  SOURCES large_values.cc value_files.cc
+kindred_room(kindred_large_values
+  WARM large_values.cc value_files.cc
   DEPENDS kindred_plugin_sdk Threads::Threads)

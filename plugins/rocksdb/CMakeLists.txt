@@ -5,6 +5,6 @@ else()
   pkg_check_modules(ROCKSDB REQUIRED IMPORTED_TARGET rocksdb)
   set(rocksdb_library PkgConfig::ROCKSDB)
 endif()
-kindred_library(kindred_rocksdb
-  SOURCES rocksdb_device.cc rocksdb_engine.cc rocksdb_options.cc
+kindred_room(kindred_rocksdb
+  COLD rocksdb_device.cc rocksdb_engine.cc rocksdb_options.cc
   DEPENDS kindred_plugin_api ${rocksdb_library})

@@ -7,19 +7,19 @@ namespace kindred {
 namespace {
 
 template <typename Enum>
-using Names = std::array<std::string_view, static_cast<size_t>(Enum::kCount)>;
+using EnumNames = std::array<std::string_view, static_cast<size_t>(Enum::kCount)>;
 
-constexpr Names<CommandFlag> kFlagNames = {
+constexpr EnumNames<CommandFlag> kFlagNames = {
     "write",    "readonly",     "denyoom",           "admin",
     "pubsub",   "noscript",     "blocking",          "loading",
     "stale",    "skip_monitor", "skip_slowlog",      "asking",
     "fast",     "no_auth",      "no_mandatory_keys", "no_async_loading",
     "no_multi", "movablekeys",  "allow_busy"};
-constexpr Names<AclCategory> kCategoryNames = {
+constexpr EnumNames<AclCategory> kCategoryNames = {
     "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
-constexpr Names<KeyFlag> kKeyFlagNames = {
+constexpr EnumNames<KeyFlag> kKeyFlagNames = {
     "RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "variable_flags", "not_key"};
 
 }  // namespace

@@ -12,7 +12,7 @@ namespace kindred {
 namespace {
 
 // Of longer names the key leaves out the middle.
-constexpr size_t kKeyBytesMax = 16;
+constexpr size_t kNameKeyBytesMax = 16;
 
 // A name as two words, in lower case. Setting bit 5 turns nothing but a letter
 // into a letter, so keys of names of letters are equal exactly if the names are but for case; of
@@ -24,7 +24,7 @@ struct NameKey {
 };
 
 template <typename Word>
-uint64_t load(const char* from) {
+uint64_t load_bytes(const char* from) {
   Word word;
   std::memcpy(&word, from, sizeof(word));
   return word;
@@ -38,19 +38,19 @@ NameKey name_key(std::string_view name) {
   const size_t size = name.size();
   NameKey key;
   if (size >= 8) {
-    key = {load<uint64_t>(bytes), load<uint64_t>(bytes + size - 8)};
+    key = {load_bytes<uint64_t>(bytes), load_bytes<uint64_t>(bytes + size - 8)};
   } else if (size >= 4) {
-    key = {load<uint32_t>(bytes), load<uint32_t>(bytes + size - 4)};
+    key = {load_bytes<uint32_t>(bytes), load_bytes<uint32_t>(bytes + size - 4)};
   } else {
-    key = {load<uint8_t>(bytes) | load<uint8_t>(bytes + size / 2) << 8,
-           load<uint8_t>(bytes + size - 1)};
+    key = {load_bytes<uint8_t>(bytes) | load_bytes<uint8_t>(bytes + size / 2) << 8,
+           load_bytes<uint8_t>(bytes + size - 1)};
   }
   key.head |= kLowerCase;
   key.tail |= kLowerCase;
   return key;
 }
 
-uint64_t hash_of(const NameKey& key) {
+uint64_t name_hash_of(const NameKey& key) {
   constexpr uint64_t kHeadFactor = 0x9E3779B97F4A7C15;
   constexpr uint64_t kTailFactor = 0xC2B2AE3D27D4EB4F;
   return key.head * kHeadFactor + key.tail * kTailFactor;
@@ -97,7 +97,7 @@ class CommandIndex {
     bool is_told_by_key = true;  // and its length
   };
 
-  size_t slot_of(const NameKey& key) const { return hash_of(key) >> shift_; }
+  size_t slot_of(const NameKey& key) const { return name_hash_of(key) >> shift_; }
   size_t after(size_t slot) const { return (slot + 1) & (slots_.size() - 1); }
 
   void insert(const CommandSpec& spec) {
@@ -107,7 +107,7 @@ class CommandIndex {
       slot = after(slot);
     }
     const bool is_of_letters = spec.name.find_first_of("_-") == std::string_view::npos;
-    slots_[slot] = {key, &spec, is_of_letters && spec.name.size() <= kKeyBytesMax};
+    slots_[slot] = {key, &spec, is_of_letters && spec.name.size() <= kNameKeyBytesMax};
   }
 
   std::vector<const CommandSpec*> commands_;

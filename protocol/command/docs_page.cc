@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kMark =
+constexpr std::string_view kPageMark =
     "<!-- Written by kindred-command-docs out of server/commands; don't edit it by hand. -->\n\n";
 
 struct Family {
@@ -126,7 +126,7 @@ void append_command(const CommandSpec& spec, std::string& page) {
 }
 
 DocsPage page_of(const Family& family) {
-  std::string page = "# " + std::string(family.heading) + "\n\n" + std::string(kMark);
+  std::string page = "# " + std::string(family.heading) + "\n\n" + std::string(kPageMark);
   page += family.remark.empty() ? "" : std::string(family.remark) + "\n";
   page += "[All commands](../commands.md).\n\n";
   for (const CommandSpec* spec : commands_of(family.group)) {
@@ -143,9 +143,9 @@ std::string link_to(const CommandSpec& spec, const Family& family) {
   return "[" + name + "](commands/" + std::string(family.file) + ".md#" + anchor + ")";
 }
 
-DocsPage index_page() {
+DocsPage command_index_page() {
   std::string page =
-      "# Commands\n\n" + std::string(kMark) +
+      "# Commands\n\n" + std::string(kPageMark) +
       "Every command that a node knows; any other is an unknown command. In the syntax, "
       "words in\ncapitals are typed as they are (in any case), `[...]` may be left out, "
       "`|` parts alternatives.\n\n| family | commands |\n|---|---|\n";
@@ -163,7 +163,7 @@ DocsPage index_page() {
 }  // namespace
 
 std::vector<DocsPage> commands_pages() {
-  std::vector<DocsPage> pages = {index_page()};
+  std::vector<DocsPage> pages = {command_index_page()};
   for (const Family& family : kFamilies) {
     pages.push_back(page_of(family));
   }

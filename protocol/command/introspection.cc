@@ -26,7 +26,7 @@ std::vector<std::string_view> split_words(std::string_view text) {
 
 // A set of the names of the members that `members` has.
 template <typename Enum>
-void write_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter& writer) {
+void write_flag_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter& writer) {
   std::vector<std::string> names;
   for (size_t i = 0; i < static_cast<size_t>(Enum::kCount); ++i) {
     const auto value = static_cast<Enum>(i);
@@ -53,7 +53,7 @@ void write_begin(int index, ReplyWriter& writer) {
 
 // `last` is relative to the first key, unlike in the reply's own field. Where `limit` is 2 the keys
 // are half of what there is up to it; 0: all of it.
-void write_range(int last, int stride, int limit, ReplyWriter& writer) {
+void write_key_range(int last, int stride, int limit, ReplyWriter& writer) {
   writer.bulk("find_keys");
   writer.map(2);
   writer.bulk("type");
@@ -71,16 +71,16 @@ void write_range(int last, int stride, int limit, ReplyWriter& writer) {
 void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
-  write_names(flags, "", writer);
+  write_flag_names(flags, "", writer);
   write_begin(first, writer);
-  write_range(last < 0 ? last : last - first, stride, 0, writer);
+  write_key_range(last < 0 ? last : last - first, stride, 0, writer);
 }
 
 // Of a key behind a word.
 void write_named_key_spec(std::string_view word, const KeyPositions& keys, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
-  write_names(keys.rest, "", writer);
+  write_flag_names(keys.rest, "", writer);
   writer.bulk("begin_search");
   writer.map(2);
   writer.bulk("type");
@@ -91,14 +91,14 @@ void write_named_key_spec(std::string_view word, const KeyPositions& keys, Reply
   writer.bulk(word);
   writer.bulk("startfrom");
   writer.integer(keys.store_from);
-  write_range(0, 1, 0, writer);
+  write_key_range(0, 1, 0, writer);
 }
 
 // Of keys behind their number.
 void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
-  write_names(flags, "", writer);
+  write_flag_names(flags, "", writer);
   write_begin(keys.count_at, writer);
   writer.bulk("find_keys");
   writer.map(2);
@@ -118,7 +118,7 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWrite
 void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
-  write_names(keys.flags, "", writer);
+  write_flag_names(keys.flags, "", writer);
   writer.bulk("begin_search");
   writer.map(2);
   writer.bulk("type");
@@ -129,7 +129,7 @@ void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   writer.bulk("STREAMS");
   writer.bulk("startfrom");
   writer.integer(keys.first);
-  write_range(keys.last, keys.stride, 2, writer);
+  write_key_range(keys.last, keys.stride, 2, writer);
 }
 
 void write_key_specs(const KeyPositions& keys, ReplyWriter& writer) {
@@ -172,13 +172,13 @@ void write_info(const CommandSpec& spec, ReplyWriter& writer) {
   writer.array(10);
   writer.bulk(spec.name);
   writer.integer(spec.arity);
-  write_names(spec.flags, "", writer);
+  write_flag_names(spec.flags, "", writer);
   const bool is_range =
       !spec.keys.are_streams && (spec.keys.count_at == 0 || spec.keys.first < spec.keys.count_at);
   writer.integer(is_range ? spec.keys.first : 0);
   writer.integer(is_range ? spec.keys.last : 0);
   writer.integer(is_range ? spec.keys.stride : 0);
-  write_names(acl_categories(spec), "@", writer);
+  write_flag_names(acl_categories(spec), "@", writer);
   const std::vector<std::string_view> tips = split_words(spec.tips);
   writer.set(tips.size());
   for (const std::string_view tip : tips) {
@@ -425,8 +425,8 @@ void write_command_getkeysandflags(std::span<const std::string_view> args, Reply
     const bool is_first = index == static_cast<size_t>(spec->keys.first);
     writer.array(2);
     writer.bulk(args[index]);
-    write_names(is_first || spec->keys.rest.empty() ? spec->keys.flags : spec->keys.rest, "",
-                writer);
+    write_flag_names(is_first || spec->keys.rest.empty() ? spec->keys.flags : spec->keys.rest, "",
+                     writer);
   });
 }
 

@@ -9,14 +9,14 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kMissing[] = {"bgrewriteaof", "debug",      "failover", "lolwut",
-                                         "migrate",      "pfselftest", "psync",    "replicaof",
-                                         "replconf",     "slaveof",    "sync"};
+constexpr std::string_view kMissingCommands[] = {
+    "bgrewriteaof", "debug",     "failover", "lolwut",  "migrate", "pfselftest",
+    "psync",        "replicaof", "replconf", "slaveof", "sync"};
 
 }  // namespace
 
 bool is_missing_command(std::string_view name) {
-  return std::any_of(std::begin(kMissing), std::end(kMissing),
+  return std::any_of(std::begin(kMissingCommands), std::end(kMissingCommands),
                      [name](std::string_view known) { return equals_ignoring_case(known, name); });
 }
 

@@ -20,7 +20,7 @@ constexpr std::array<uint8_t, 256> make_values() {
   return values;
 }
 
-constexpr std::array<uint8_t, 256> kValues = make_values();
+constexpr std::array<uint8_t, 256> kDigitValues = make_values();
 
 }  // namespace
 
@@ -49,7 +49,7 @@ bool decode_base64url(std::string_view text, char* to) {
   uint32_t bits = 0;
   unsigned bit_count = 0;
   for (const char character : text) {
-    const uint8_t value = kValues[static_cast<uint8_t>(character)];
+    const uint8_t value = kDigitValues[static_cast<uint8_t>(character)];
     if (value == kInvalid) {
       return false;
     }

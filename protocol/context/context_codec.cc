@@ -18,22 +18,15 @@ namespace kindred {
 namespace {
 
 // Layout: format, key id, key digest, entries, tag.
-constexpr uint8_t kFormat = 1;
+constexpr uint8_t kContextFormat = 1;
 constexpr size_t kTagBytes = 16;
 constexpr size_t kHeaderBytes = 2 + sizeof(KeyDigest);
 constexpr size_t kFieldBytesMin = 2;
 constexpr size_t kFieldBytesMax = 2 * kVarintBytesMax + kDotBytes * (kClientContextEntriesMax + 1);
-constexpr size_t kBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
-
-struct Release {
-  void operator()(EVP_MD* digest) const { EVP_MD_free(digest); }
-  void operator()(EVP_MD_CTX* context) const { EVP_MD_CTX_free(context); }
-};
-template <typename T>
-using Handle = std::unique_ptr<T, Release>;
+constexpr size_t kContextBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
 
 // OpenSSL fails here only without memory or without SHA-256, and then no context can be trusted.
-void require(bool done) {
+void require_sha256(bool done) {
   if (!done) [[unlikely]] {
     std::fprintf(stderr, "the crypto library failed at SHA-256\n");
     std::abort();
@@ -54,7 +47,7 @@ ClientContext within_limit(const ClientContext& context) {
   for (const Dot& dot : dots.last(dot_count)) {  // the newest: among them the last write's own
     in_order = kept.covered.append_dot(dot) && in_order;
   }
-  require(in_order);
+  require_sha256(in_order);
   return kept;
 }
 
@@ -68,7 +61,7 @@ class ContextCodec::Crypto {
       : cluster_id_(cluster_id),
         digest_(EVP_MD_fetch(nullptr, "SHA256", nullptr)),
         digest_context_(EVP_MD_CTX_new()) {
-    require(digest_ != nullptr && digest_context_ != nullptr);
+    require_sha256(digest_ != nullptr && digest_context_ != nullptr);
     for (const TagKey& key : tag_keys) {
       const auto* secret = reinterpret_cast<const char*>(key.secret.data());
       signers_.push_back({key.id, Hmac({secret, key.secret.size()})});
@@ -95,10 +88,10 @@ class ContextCodec::Crypto {
   KeyDigest digest_key(std::string_view key) {
     unsigned char full_digest[32];
     unsigned size = 0;
-    require(EVP_DigestInit_ex2(digest_context_.get(), digest_.get(), nullptr) == 1 &&
-            EVP_DigestUpdate(digest_context_.get(), key.data(), key.size()) == 1 &&
-            EVP_DigestFinal_ex(digest_context_.get(), full_digest, &size) == 1 &&
-            size == sizeof full_digest);
+    require_sha256(EVP_DigestInit_ex2(digest_context_.get(), digest_.get(), nullptr) == 1 &&
+                   EVP_DigestUpdate(digest_context_.get(), key.data(), key.size()) == 1 &&
+                   EVP_DigestFinal_ex(digest_context_.get(), full_digest, &size) == 1 &&
+                   size == sizeof full_digest);
     KeyDigest result;
     std::memcpy(result.data(), full_digest, result.size());
     return result;
@@ -111,6 +104,13 @@ class ContextCodec::Crypto {
   };
 
   ClusterId cluster_id_;
+  struct Release {
+    void operator()(EVP_MD* digest) const { EVP_MD_free(digest); }
+    void operator()(EVP_MD_CTX* context) const { EVP_MD_CTX_free(context); }
+  };
+  template <typename T>
+  using Handle = std::unique_ptr<T, Release>;
+
   Handle<EVP_MD> digest_;
   Handle<EVP_MD_CTX> digest_context_;
   std::vector<Signer> signers_;
@@ -129,15 +129,16 @@ std::string ContextCodec::encode(std::string_view key, const ClientContext& cont
   if (context.covered.vector().size() + context.covered.dots().size() > kClientContextEntriesMax) {
     return encode(key, within_limit(context));
   }
-  require(crypto_->can_sign());
-  char bytes[kBytesMax];
-  bytes[0] = static_cast<char>(kFormat);
+  require_sha256(crypto_->can_sign());
+  char bytes[kContextBytesMax];
+  bytes[0] = static_cast<char>(kContextFormat);
   bytes[1] = static_cast<char>(crypto_->signing_key_id());
   const KeyDigest digest = crypto_->digest_key(key);
   std::memcpy(bytes + 2, digest.data(), digest.size());
   char* end = store_client_context(bytes + kHeaderBytes, context);
   Crypto::Tag tag;
-  require(crypto_->tag(crypto_->signing_key_id(), {bytes, static_cast<size_t>(end - bytes)}, &tag));
+  require_sha256(
+      crypto_->tag(crypto_->signing_key_id(), {bytes, static_cast<size_t>(end - bytes)}, &tag));
   std::memcpy(end, tag.data(), tag.size());
   end += tag.size();
   return encode_base64url({bytes, static_cast<size_t>(end - bytes)});
@@ -162,10 +163,10 @@ ContextStatus ContextCodec::decode(std::string_view key, std::string_view text,
 }
 
 ContextStatus ContextCodec::describe(std::string_view text, ContextDescription* description) {
-  char bytes[kBytesMax];
+  char bytes[kContextBytesMax];
   const size_t size = base64url_decoded_size(text.size());
   if (size < kHeaderBytes + kFieldBytesMin + kTagBytes || size > sizeof bytes ||
-      !decode_base64url(text, bytes) || static_cast<uint8_t>(bytes[0]) != kFormat) {
+      !decode_base64url(text, bytes) || static_cast<uint8_t>(bytes[0]) != kContextFormat) {
     return ContextStatus::kMalformed;
   }
   const std::string_view tagged(bytes, size - kTagBytes);

@@ -1,5 +1,5 @@
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 
-kindred_library(kindred_hmac
-  SOURCES hmac.cc
+kindred_room(kindred_hmac
+  COLD hmac.cc
   DEPENDS OpenSSL::Crypto)

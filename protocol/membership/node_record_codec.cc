@@ -8,7 +8,7 @@ namespace {
 
 using namespace membership_codec;
 
-constexpr std::string_view kMagic = "KINDREDN";
+constexpr std::string_view kNodeRecordMagic = "KINDREDN";
 constexpr uint16_t kVersion = 2;
 constexpr uint16_t kVersionWithoutAcceptor = 1;  // can still be read
 constexpr size_t kChecksumBytes = 8;
@@ -41,7 +41,7 @@ void tell_fields(Io& io, typename Io::template Value<NodeRecord>& record, uint16
 }  // namespace
 
 void encode_node_record(const NodeRecord& record, std::string* out) {
-  out->assign(kMagic);
+  out->assign(kNodeRecordMagic);
   ByteWriter writer(out);
   writer.u16(kVersion);
   FieldWriter io(&writer);
@@ -50,17 +50,17 @@ void encode_node_record(const NodeRecord& record, std::string* out) {
 }
 
 NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record) {
-  if (!bytes.starts_with(kMagic)) {
+  if (!bytes.starts_with(kNodeRecordMagic)) {
     return NodeRecordBytes::kForeign;
   }
-  if (bytes.size() < kMagic.size() + sizeof kVersion + kChecksumBytes) {
+  if (bytes.size() < kNodeRecordMagic.size() + sizeof kVersion + kChecksumBytes) {
     return NodeRecordBytes::kDamaged;
   }
   const std::string_view summed = bytes.substr(0, bytes.size() - kChecksumBytes);
   if (load_le<uint64_t>(summed.data() + summed.size()) != hash64(summed)) {
     return NodeRecordBytes::kDamaged;
   }
-  ByteReader reader(summed.substr(kMagic.size()));
+  ByteReader reader(summed.substr(kNodeRecordMagic.size()));
   const uint16_t version = reader.u16();
   if (version > kVersion) {
     return NodeRecordBytes::kVersionNewer;

@@ -1,4 +1,5 @@
-kindred_library(kindred_peer HOT
-  SOURCES frame.cc frame_builder.cc frame_reader.cc large_frame.cc link_auth.cc message_bytes.cc message_reader.cc part_reader.cc
-          message_limits.cc message_reader_repair.cc
+kindred_room(kindred_peer
+  HOT frame.cc frame_builder.cc frame_reader.cc message_bytes.cc message_reader.cc
+  WARM large_frame.cc message_limits.cc part_reader.cc
+  COLD link_auth.cc message_reader_repair.cc
   DEPENDS kindred_hmac kindred_record kindred_causal kindred_entropy kindred_ring)

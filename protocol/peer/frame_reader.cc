@@ -8,7 +8,7 @@ namespace kindred {
 
 namespace {
 
-constexpr size_t kMinGrowthBytes = size_t{64} * 1024;
+constexpr size_t kFrameGrowthBytesMin = size_t{64} * 1024;
 
 }  // namespace
 
@@ -39,7 +39,7 @@ std::span<char> FrameReader::writable(size_t min_bytes) {
 // What the frame being received needs of the buffer, as far as it may be granted in advance.
 size_t FrameReader::wanted_capacity(size_t min_bytes) const {
   const size_t live = end_ - begin_;
-  const size_t granted = live + std::max(kMinGrowthBytes, 2 * live);
+  const size_t granted = live + std::max(kFrameGrowthBytesMin, 2 * live);
   return std::max(live + min_bytes, std::min(frame_bytes_, granted));
 }
 

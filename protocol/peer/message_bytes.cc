@@ -1,29 +1,20 @@
 #include "protocol/peer/message_bytes.h"
 
-#include <cstdio>
-#include <cstdlib>
-
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/left_out.h"
 #include "protocol/record/state_bytes.h"
+#include "replication/ring/invariant.h"
 
 namespace kindred {
 
 namespace {
 
 // Above the sum of any message's fields of fixed size.
-constexpr size_t kFixedBytesMax = 128;
+constexpr size_t kMessageFixedBytesMax = 128;
 constexpr size_t kLengthBytesMax = kVarintBytesMax;
 // Node, flags, length of the state.
 constexpr size_t kReportBytes = 8 + 1 + 4;
-
-void require(bool holds, const char* invariant) {
-  if (!holds) [[unlikely]] {
-    std::fprintf(stderr, "message invariant broken: %s\n", invariant);
-    std::abort();
-  }
-}
 
 template <typename Enum>
 char* store_enum(char* to, Enum value) {
@@ -231,7 +222,7 @@ constexpr MessageKind kind_of(const Proposal&) {
   return MessageKind::kProposal;
 }
 size_t variable_bytes(const Proposal& message) {
-  return message.voters.size() * sizeof(NodeId) + kFixedBytesMax +
+  return message.voters.size() * sizeof(NodeId) + kMessageFixedBytesMax +
          variable_bytes(static_cast<const LookedWrite&>(message));
 }
 char* store_body(char* to, const Proposal& message) {
@@ -576,7 +567,7 @@ char* store_body(char* to, const RoundReply& message) {
 }  // namespace
 
 size_t message_bytes_max(const Message& message) {
-  return kMessageHeaderBytes + kFixedBytesMax +
+  return kMessageHeaderBytes + kMessageFixedBytesMax +
          visit_message([](const auto& typed) { return variable_bytes(typed); }, message);
 }
 

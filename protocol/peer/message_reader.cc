@@ -54,7 +54,7 @@ void MessageReader::start(const Frame& frame) {
   }
 }
 
-[[gnu::flatten]] const Message* MessageReader::next() {
+[[gnu::noinline, gnu::flatten]] const Message* MessageReader::next() {
   for (; messages_left_ > 0; --messages_left_) {
     const uint8_t kind = payload_.u8();
     const std::string_view body = payload_.raw(payload_.u32());

@@ -1,6 +1,7 @@
 # Redis's payloads and files. liblzf comes without a description for pkg-config or CMake.
 find_library(KINDRED_LZF lzf REQUIRED)
-kindred_library(kindred_rdb
-  SOURCES crc64.cc fields.cc file_reader.cc functions.cc packed.cc payload.cc stream_reader.cc stream_writer.cc
-          value_reader.cc value_type.cc value_writer.cc
+kindred_room(kindred_rdb
+  WARM crc64.cc
+  COLD fields.cc file_reader.cc functions.cc packed.cc payload.cc stream_reader.cc stream_writer.cc value_reader.cc
+       value_type.cc value_writer.cc
   DEPENDS kindred_record kindred_resp kindred_types ${KINDRED_LZF})

@@ -13,14 +13,14 @@ namespace kindred {
 namespace {
 
 constexpr size_t kChecksumBytes = sizeof(uint32_t);
-constexpr uint8_t kFormat = 3;  // the others are states' (state_bytes.cc)
+constexpr uint8_t kCollectionFormat = 3;  // the others are states' (state_bytes.cc)
 constexpr size_t kNumbersBytes = sizeof(uint32_t) + 3 * sizeof(uint64_t);
 constexpr size_t kHeadBytesMin = kChecksumBytes + 1 + kNumbersBytes;
 constexpr size_t kElementTailBytes = sizeof(uint32_t) + 2 * sizeof(uint64_t);
 constexpr size_t kHashAt = 1 + sizeof(uint16_t);
 
-constexpr unsigned kIsRegister = 1;
-constexpr unsigned kHasExpiry = 2;
+constexpr unsigned kElementIsRegister = 1;
+constexpr unsigned kElementHasExpiry = 2;
 
 uint32_t checksum(uint64_t seed, std::string_view bytes) {
   const uint64_t sum = hash64(bytes) ^ seed;
@@ -32,7 +32,7 @@ void seal(uint64_t seed, std::string* bytes) {
   store_le(bytes->data(), checksum(seed, std::string_view(*bytes).substr(kChecksumBytes)));
 }
 
-bool is_sound(uint64_t seed, std::string_view bytes) {
+bool is_sound_part(uint64_t seed, std::string_view bytes) {
   return bytes.size() > kChecksumBytes &&
          load_le<uint32_t>(bytes.data()) == checksum(seed, bytes.substr(kChecksumBytes));
 }
@@ -53,7 +53,8 @@ void append_be(std::string* to, Number number) {
 }  // namespace
 
 bool is_collection_head(std::string_view record) {
-  return record.size() >= kHeadBytesMin && static_cast<uint8_t>(record[kChecksumBytes]) == kFormat;
+  return record.size() >= kHeadBytesMin &&
+         static_cast<uint8_t>(record[kChecksumBytes]) == kCollectionFormat;
 }
 
 uint64_t sibling_count(std::string_view record) {
@@ -65,7 +66,7 @@ uint64_t sibling_count(std::string_view record) {
 void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::string* out) {
   out->resize(kHeadBytesMin + state_bytes_max(head.state));
   char* to = out->data() + kChecksumBytes;
-  *to++ = static_cast<char>(kFormat);
+  *to++ = static_cast<char>(kCollectionFormat);
   to = store_le(to, head.life);
   to = store_le(to, head.change);
   to = store_le(to, head.count);
@@ -76,7 +77,7 @@ void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::
 }
 
 bool decode_collection_head(uint64_t key_hash, std::string_view record, CollectionHead* head) {
-  if (!is_collection_head(record) || !is_sound(key_hash, record)) {
+  if (!is_collection_head(record) || !is_sound_part(key_hash, record)) {
     return false;
   }
   ByteReader reader(record.substr(kChecksumBytes + 1));
@@ -140,8 +141,8 @@ KeyRef key_with_hash(std::string_view stored_key) {
 void encode_element(const Sibling& sibling, std::string* out) {
   const bool has_expiry = sibling.expire_at_ms != 0;
   out->resize(kChecksumBytes);
-  out->push_back(
-      static_cast<char>((sibling.is_register ? kIsRegister : 0) | (has_expiry ? kHasExpiry : 0)));
+  out->push_back(static_cast<char>((sibling.is_register ? kElementIsRegister : 0) |
+                                   (has_expiry ? kElementHasExpiry : 0)));
   out->push_back(static_cast<char>(sibling.type));
   if (has_expiry) {
     append_be(out, sibling.expire_at_ms);
@@ -151,20 +152,20 @@ void encode_element(const Sibling& sibling, std::string* out) {
 }
 
 bool decode_element(const Dot& dot, std::string_view bytes, Sibling* sibling) {
-  if (!is_sound(dot.stamp ^ dot.actor, bytes)) {
+  if (!is_sound_part(dot.stamp ^ dot.actor, bytes)) {
     return false;
   }
   ByteReader reader(bytes.substr(kChecksumBytes));
   const unsigned flags = reader.u8();
   sibling->dot = dot;
   sibling->type = reader.u8();
-  sibling->is_register = (flags & kIsRegister) != 0;
-  sibling->expire_at_ms = (flags & kHasExpiry) != 0 ? __builtin_bswap64(reader.u64()) : 0;
+  sibling->is_register = (flags & kElementIsRegister) != 0;
+  sibling->expire_at_ms = (flags & kElementHasExpiry) != 0 ? __builtin_bswap64(reader.u64()) : 0;
   if (!reader.ok()) {
     return false;
   }
   sibling->value = Value::borrowed(reader.rest());
-  return (flags & ~(kIsRegister | kHasExpiry)) == 0;
+  return (flags & ~(kElementIsRegister | kElementHasExpiry)) == 0;
 }
 
 std::string change_key(std::string_view record_key) {

@@ -12,13 +12,13 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kMagic = "KINDREDC";
-constexpr uint16_t kVersion = 5;
+constexpr std::string_view kNodeFileMagic = "KINDREDC";
+constexpr uint16_t kNodeFileVersion = 5;
 constexpr uint16_t kVersionWithoutDatabases = 4;  // is written where it can say all
 constexpr uint16_t kVersionWithoutLayers = 3;     // can still be read, as can
 constexpr uint16_t kVersionWithoutKeyspaces = 2;
 constexpr uint16_t kVersionWithoutMoves = 1;
-constexpr size_t kChecksumBytes = 8;
+constexpr size_t kNodeFileChecksumBytes = 8;
 // Two ids, four empty texts, two ports, a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kMemberIsLeaving = 1;  // a member's flags
@@ -334,7 +334,7 @@ void read_databases(ByteReader& reader, ClusterDocument* cluster) {
   }
   regrouping.since_epoch = reader.u64();
   regrouping.driver = reader.u64();
-  regrouping.other = read_keyspaces(reader, kVersion);
+  regrouping.other = read_keyspaces(reader, kNodeFileVersion);
 }
 
 /// What came to be behind the ring, version by version.
@@ -394,10 +394,10 @@ void read_fields(ByteReader& reader, uint16_t version, ClusterDocument* cluster)
 }  // namespace
 
 void encode_cluster(const ClusterDocument& cluster, std::string* out) {
-  out->assign(kMagic);
+  out->assign(kNodeFileMagic);
   ByteWriter writer(out);
   const bool has_databases = needs_databases(cluster);
-  writer.u16(has_databases ? kVersion : kVersionWithoutDatabases);
+  writer.u16(has_databases ? kNodeFileVersion : kVersionWithoutDatabases);
   writer.u64(cluster.cluster_id);
   writer.u32(cluster.generation);
   writer.u64(cluster.epoch);
@@ -429,19 +429,19 @@ void encode_cluster(const ClusterDocument& cluster, std::string* out) {
 }
 
 ClusterBytes decode_cluster(std::string_view bytes, ClusterDocument* cluster) {
-  if (!bytes.starts_with(kMagic)) {
+  if (!bytes.starts_with(kNodeFileMagic)) {
     return ClusterBytes::kForeign;
   }
-  if (bytes.size() < kMagic.size() + sizeof kVersion + kChecksumBytes) {
+  if (bytes.size() < kNodeFileMagic.size() + sizeof kNodeFileVersion + kNodeFileChecksumBytes) {
     return ClusterBytes::kDamaged;
   }
-  const std::string_view summed = bytes.substr(0, bytes.size() - kChecksumBytes);
+  const std::string_view summed = bytes.substr(0, bytes.size() - kNodeFileChecksumBytes);
   if (load_le<uint64_t>(summed.data() + summed.size()) != hash64(summed)) {
     return ClusterBytes::kDamaged;
   }
-  ByteReader reader(summed.substr(kMagic.size()));
+  ByteReader reader(summed.substr(kNodeFileMagic.size()));
   const uint16_t version = reader.u16();
-  if (version > kVersion) {
+  if (version > kNodeFileVersion) {
     return ClusterBytes::kVersionNewer;
   }
   *cluster = ClusterDocument{};

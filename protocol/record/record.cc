@@ -55,8 +55,9 @@ void encode_record(const KeyRef& key, const State& state, std::string* out) {
   out->resize(encode_record_in(key, state, out).size());
 }
 
-[[gnu::flatten]] std::string_view encode_record_in(const KeyRef& key, const State& state,
-                                                   std::string* room) {
+[[gnu::noinline, gnu::flatten]] std::string_view encode_record_in(const KeyRef& key,
+                                                                  const State& state,
+                                                                  std::string* room) {
   if (state.never_written()) {
     return {};
   }
@@ -131,7 +132,8 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   return Value::shared(block, made);
 }
 
-[[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {
+[[gnu::noinline, gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record,
+                                                   State* state) {
   if (record.empty()) {
     state->clear();
     return true;

@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <cstdio>
-#include <cstdlib>
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/left_out.h"
+#include "replication/ring/invariant.h"
 
 namespace kindred {
 
@@ -102,13 +101,6 @@ FloorPlace place_of_floor(const State& state, Reference* reference) {
   }
   return find_reference(state.context, state.floor, reference) ? FloorPlace::kReference
                                                                : FloorPlace::kExplicit;
-}
-
-void require(bool holds, const char* invariant) {
-  if (!holds) [[unlikely]] {
-    std::fprintf(stderr, "state invariant broken: %s\n", invariant);
-    std::abort();
-  }
 }
 
 char* store_floor(char* to, const State& state, FloorPlace place, const Reference& reference) {

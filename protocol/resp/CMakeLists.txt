@@ -1,3 +1,4 @@
-kindred_library(kindred_resp HOT
-  SOURCES glob.cc inline_request.cc number.cc parser.cc reply_parser.cc writer.cc
+kindred_room(kindred_resp
+  HOT number.cc parser.cc writer.cc
+  WARM glob.cc inline_request.cc reply_parser.cc
   DEPENDS kindred_causal)

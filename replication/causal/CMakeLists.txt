@@ -1,1 +1,3 @@
-kindred_library(kindred_causal HOT SOURCES clock.cc context.cc state.cc value.cc write.cc DEPENDS Boost::headers)
+kindred_room(kindred_causal
+  HOT clock.cc context.cc state.cc value.cc write.cc
+  DEPENDS Boost::headers)

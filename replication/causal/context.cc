@@ -25,7 +25,9 @@ void CausalContext::raise(ActorId actor, Stamp stamp) {
   } else {
     place->stamp = std::max(place->stamp, stamp);
   }
-  drop_covered_dots();
+  if (!dots_.empty()) {
+    drop_covered_dots();
+  }
 }
 
 void CausalContext::add_dot(const Dot& dot) {
@@ -68,10 +70,7 @@ bool CausalContext::append_dot(const Dot& dot) {
   return true;
 }
 
-void CausalContext::drop_covered_dots() {
-  if (dots_.empty()) {
-    return;
-  }
+[[gnu::noinline]] void CausalContext::drop_covered_dots() {
   auto covered = [this](const Dot& dot) { return vector_covers(dot); };
   dots_.erase(std::remove_if(dots_.begin(), dots_.end(), covered), dots_.end());
 }

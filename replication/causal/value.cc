@@ -14,13 +14,13 @@ void set_block_index(BlockIndex* index) {
   block_index = index;
 }
 
-void ByteBlock::list() {
+[[gnu::noinline]] void ByteBlock::list() {
   if (block_index != nullptr) {
     block_index->add(*this);
   }
 }
 
-void ByteBlock::unlist() {
+[[gnu::noinline]] void ByteBlock::unlist() {
   if (block_index != nullptr) {
     block_index->remove(*this);
   }
@@ -46,7 +46,7 @@ void ByteBlock::grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size) {
   *block = begin_life(memory, size);
 }
 
-void ByteBlock::destroy() {
+[[gnu::noinline]] void ByteBlock::destroy() {
   if (is_large()) [[unlikely]] {
     unlist();
   }
@@ -56,7 +56,7 @@ void ByteBlock::destroy() {
   std::free(this);
 }
 
-Value Value::kept(std::string_view bytes) {
+[[gnu::noinline]] Value Value::kept(std::string_view bytes) {
   Value value = traced(bytes);
   return value.is_owned() ? value : copied(bytes);
 }

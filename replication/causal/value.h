@@ -3,6 +3,7 @@
 #include <atomic>
 #include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <cstdint>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <functional>
@@ -51,7 +52,8 @@ class ByteBlock {
     const size_t bytes = sizeof(ByteBlock) + size;
     void* memory = before == nullptr ? std::malloc(bytes) : std::realloc(before, bytes);
     if (memory == nullptr) {
-      throw std::bad_alloc();
+      std::fputs("out of memory\n", stderr);
+      std::abort();
     }
     return memory;
   }

@@ -44,7 +44,7 @@ Stamp ClientContext::highest_stamp() const {
   return std::max(covered.highest_stamp(), floor.stamp);
 }
 
-ClientContext context_of_read(const State& state) {
+[[gnu::noinline]] ClientContext context_of_read(const State& state) {
   ClientContext result;
   result.floor = state.floor;
   if (state.siblings.empty()) {
@@ -71,7 +71,8 @@ ClientContext context_of_read(const State& state) {
   return result;
 }
 
-ClientContext context_of_put(const ClientContext& given, const State& written, const Dot& dot) {
+[[gnu::noinline]] ClientContext context_of_put(const ClientContext& given, const State& written,
+                                               const Dot& dot) {
   ClientContext result;
   result.floor = given.floor;
   size_t room = kClientContextEntriesMax - 1;  // one is for the write's own dot
@@ -102,8 +103,8 @@ ClientContext context_of_put(const ClientContext& given, const State& written, c
   return result;
 }
 
-void apply_put(State& state, const ClientContext& context, const Dot& dot,
-               const NewVersion* version) {
+[[gnu::noinline]] void apply_put(State& state, const ClientContext& context, const Dot& dot,
+                                 const NewVersion* version) {
   erase_siblings(
       state, [&context](const Sibling& sibling) { return context.covered.covers(sibling.dot); });
   if (!KINDRED_BUG(put_context_not_stored)) {
@@ -117,7 +118,8 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
   drop_registers_under_floor(state);
 }
 
-[[gnu::flatten]] void apply_register(State& state, const Dot& dot, const NewVersion* version) {
+[[gnu::noinline, gnu::flatten]] void apply_register(State& state, const Dot& dot,
+                                                    const NewVersion* version) {
   if (!KINDRED_BUG(set_covers_nothing)) {
     state.siblings.clear();
   }

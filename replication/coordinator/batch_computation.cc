@@ -17,7 +17,7 @@ namespace kindred {
 
 namespace {
 
-constexpr size_t kCopiedBytesMax = size_t{16} << 20;  // by the requests of one batch
+constexpr size_t kBatchCopiedBytesMax = size_t{16} << 20;  // by the requests of one batch
 
 /// Whether the result depends on the value that is there, or tells it.
 bool uses_value(const Operation& operation) {
@@ -106,7 +106,7 @@ ComputedBatch compute_in_turn(const BatchInput& input, size_t count) {
   const Sibling* old = is_plain ? &state.siblings.front() : winner(state, time.now_ms);
   Workspace workspace(state, old, time, ttl_ms_of(key), Sight::kQuorum, key.beside);
   ComputedBatch computed;
-  for (size_t copied = 0, done = 0; done < count && copied < kCopiedBytesMax;
+  for (size_t copied = 0, done = 0; done < count && copied < kBatchCopiedBytesMax;
        done = computed.outcomes.size()) {
     const Operation& operation = *input.requests[done];
     const bool goes_alone = must_go_alone(operation, workspace, time.now_ms);
@@ -125,7 +125,7 @@ ComputedBatch compute_in_turn(const BatchInput& input, size_t count) {
       computed.outcomes.push_back(
           ran_out(operation, time.now_ms) ? Outcome{} : workspace.run(operation, input.limits));
     }
-    copied += goes_alone ? kCopiedBytesMax : workspace.copied_bytes();
+    copied += goes_alone ? kBatchCopiedBytesMax : workspace.copied_bytes();
   }
   computed.writes.push_back(workspace.result());
   keep_within_end(computed.writes.back().elements, input.dot.stamp, time.now_ms);
@@ -170,7 +170,7 @@ ComputedBatch compute_beside_siblings(const BatchInput& input) {
   return computed;
 }
 
-size_t elements_in(const Operation& operation) {
+size_t elements_in_request(const Operation& operation) {
   if (const auto write = element_write_of(operation); write) {
     return write->arguments;
   }
@@ -178,14 +178,14 @@ size_t elements_in(const Operation& operation) {
   if (TransactionProgram program; operation.modification == Modification::kTransaction &&
                                   decode_program(operation.value.bytes(), &program)) {
     for (const TransactionProgram::Action& action : program.actions) {
-      elements += 1 + elements_in(action.operation);
+      elements += 1 + elements_in_request(action.operation);
     }
   }
   return elements;
 }
 
 /// Work aside is waited for by its bytes. Very many elements take much longer than those tell.
-bool has_many_elements(const BatchInput& input, uint64_t bytes) {
+bool brings_many_elements(const BatchInput& input, uint64_t bytes) {
   constexpr size_t kMany = 4096;
   constexpr size_t kBytesLikeAnElement = 256;
   size_t elements = 0;
@@ -193,7 +193,7 @@ bool has_many_elements(const BatchInput& input, uint64_t bytes) {
     elements += key.state->siblings.size();
   }
   for (const Operation* request : input.requests) {
-    elements += elements_in(*request);
+    elements += elements_in_request(*request);
   }
   return elements > std::max<uint64_t>(kMany, bytes / kBytesLikeAnElement);
 }
@@ -246,7 +246,7 @@ uint64_t bytes_to_compute(const BatchInput& input) {
     for (const Operation* request : input.requests) {
       bytes += request->value.size();
     }
-    if (bytes >= kAsideBytesMin && has_many_elements(input, bytes)) {
+    if (bytes >= kAsideBytesMin && brings_many_elements(input, bytes)) {
       return 0;
     }
   } else if (may_copy_value(first)) {

@@ -77,8 +77,8 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
   requests_.answer(origin, std::move(refusal));
 }
 
-[[gnu::flatten]] void Coordinator::submit(const Origin& origin, const Operation& operation,
-                                          Now now) {
+[[gnu::noinline, gnu::flatten]] void Coordinator::submit(const Origin& origin,
+                                                         const Operation& operation, Now now) {
   if (!core_.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
@@ -181,7 +181,7 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
   reads_.begin(op, now);
 }
 
-void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
   return op.kind == OpKind::kModify ? cut_writes_.write_over_read(op, now)
                                     : writes_.begin_over_read(op, now);
 }

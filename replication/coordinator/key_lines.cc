@@ -7,7 +7,8 @@ namespace kindred {
 namespace {
 
 /// Whether `op` may leave for `node` while the one before it is not answered.
-bool may_follow(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node, Now now) {
+bool may_follow_in_line(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node,
+                        Now now) {
   if (!before.line.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
     return false;
   }
@@ -39,7 +40,7 @@ KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
                                                              Now now) {
   take_back(op);
   const CoordinatedOp* before = op.line.before;
-  const Turn turn = before == nullptr || may_follow(*before, op, node, now)
+  const Turn turn = before == nullptr || may_follow_in_line(*before, op, node, now)
                         ? (is_read(op.kind) ? Turn::kNow : turn_by_followers(op))
                         : Turn::kLater;
   if (turn == Turn::kNow) {

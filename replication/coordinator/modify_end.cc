@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-constexpr size_t kSettlingMax = 16'384;  // batches; beyond, hints are kept at once
+constexpr size_t kSettlingBatchesMax = 16'384;  // batches; beyond, hints are kept at once
 
 }  // namespace
 
@@ -75,7 +75,7 @@ void ModifyBatches::settle(Batch& batch, Now now) {
   if (batch.waiting.empty() && batch.refused.empty() && !batch.is_storing) {
     return table_.free(batch);
   }
-  if (table_.size() > kSettlingMax || now.mono_us >= batch.deadline_us) {
+  if (table_.size() > kSettlingBatchesMax || now.mono_us >= batch.deadline_us) {
     boost::container::small_vector<NodeId, 3> silent = batch.waiting;
     silent.insert(silent.end(), batch.refused.begin(), batch.refused.end());
     batch.waiting.clear();

@@ -46,7 +46,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
   return rule;
 }
 
-[[gnu::flatten]] void Reads::begin(Op& op, Now now) {
+[[gnu::noinline, gnu::flatten]] void Reads::begin(Op& op, Now now) {
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
   op.read.rule = rule_of(op);
@@ -259,7 +259,8 @@ void Reads::on_due(Op& op, Now now) {
                        now);
 }
 
-[[gnu::flatten]] void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
+[[gnu::noinline, gnu::flatten]] void Reads::on_reply(NodeId from, const FetchReply& reply,
+                                                     Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(reply.id);
   if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading) {

@@ -14,8 +14,8 @@ namespace {
 /// A collection of less than so many times ShardConfig::large_elements_min is sent in one trip.
 constexpr size_t kMirroredTimes = 4;
 
-std::optional<Outcome> answer_of(const ShardCore& core, const CoordinatedOp& op,
-                                 const Collection& large, Now now) {
+std::optional<Outcome> large_answer_of(const ShardCore& core, const CoordinatedOp& op,
+                                       const Collection& large, Now now) {
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
   if (wants_state && (op.flags & op_flag::kTakesSnapshot) != 0) {
     Outcome outcome;
@@ -56,7 +56,7 @@ std::optional<Outcome> answer_of(const ShardCore& core, const CoordinatedOp& op,
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
   }
-  auto answer = answer_of(core_, op, *large, now);
+  auto answer = large_answer_of(core_, op, *large, now);
   if (!answer) {
     return false;
   }

@@ -19,11 +19,11 @@ uint64_t position_of(const KeyRef& key) {
          (key.hash >> (64 - ScanRequest::kHashBits));
 }
 
-uint16_t slot_of(uint64_t cursor) {
+uint16_t cursor_slot_of(uint64_t cursor) {
   return static_cast<uint16_t>(cursor >> ScanRequest::kHashBits);
 }
 
-uint64_t hash_of(uint64_t cursor) {
+uint64_t cursor_hash_of(uint64_t cursor) {
   return cursor << (64 - ScanRequest::kHashBits);
 }
 
@@ -42,7 +42,8 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
       request.timeout_ms != 0 ? request.timeout_ms : core_.config.request_timeout_ms;
   scan.started_us = now.mono_us;
   scan.deadline_us = now.mono_us + uint64_t{timeout_ms} * 1000;
-  scan.partition = static_cast<uint16_t>(core_.cluster().ring.partition_of(slot_of(scan.cursor)));
+  scan.partition =
+      static_cast<uint16_t>(core_.cluster().ring.partition_of(cursor_slot_of(scan.cursor)));
   scan.first_layer = densest_layer(scan.partition, now);
   scan.partition = core_.partitions().in_layer(scan.partition, scan.first_layer);
   scan.horizon = UINT64_MAX;
@@ -122,11 +123,11 @@ bool Scanner::ask_next(Scan& scan) {
     range.id = scan.id;
     range.epoch = scan.epoch;
     range.partition = scan.partition;
-    range.from_slot = slot_of(scan.cursor);
-    range.from_hash = hash_of(scan.cursor);
+    range.from_slot = cursor_slot_of(scan.cursor);
+    range.from_hash = cursor_hash_of(scan.cursor);
     if (scan.horizon != UINT64_MAX) {
-      range.last_slot = slot_of(scan.horizon - 1);
-      range.last_hash = hash_of(scan.horizon - 1) | kBelowPosition;
+      range.last_slot = cursor_slot_of(scan.horizon - 1);
+      range.last_hash = cursor_hash_of(scan.horizon - 1) | kBelowPosition;
     }
     range.entries_max = scan.count + 1;
     range.bytes_max = scan.page_bytes;

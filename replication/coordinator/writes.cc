@@ -35,7 +35,7 @@ Writes::Writes(ShardCore& core, const Parts& parts)
         }
       }) {}
 
-[[gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
+[[gnu::noinline, gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
   if (op.kind == OpKind::kSpread || parts_.quorums.writers_are_up(op, now)) {
@@ -260,7 +260,7 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
   }
 }
 
-[[gnu::flatten]] void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+[[gnu::noinline, gnu::flatten]] void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(ack.id);
   const bool waits = op != nullptr && op->stage == Op::Stage::kWriting &&

@@ -12,7 +12,7 @@ constexpr size_t kBytesAroundKey = 112;
 /// A key that reaches the copy so long after its end is no news any more.
 constexpr uint64_t kDeadOnArrivalMs = 10'000;
 
-uint64_t end_of(const LiveMark& mark) {
+uint64_t expiry_end_of(const LiveMark& mark) {
   return mark.live ? mark.dies_at_ms : 0;
 }
 
@@ -28,8 +28,8 @@ void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMa
   if (changed_) {
     changed_->insert(key.hash);
   }
-  if (end_of(before) != 0 && end_of(before) != end_of(after)) {
-    if (const auto at = keys_.find({end_of(before), key.hash}); at != keys_.end()) {
+  if (expiry_end_of(before) != 0 && expiry_end_of(before) != expiry_end_of(after)) {
+    if (const auto at = keys_.find({expiry_end_of(before), key.hash}); at != keys_.end()) {
       Entry entry = take(at);
       // A removal found the key alive, however late it comes here.
       if (entry.dies_at_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
@@ -37,8 +37,8 @@ void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMa
       }
     }
   }
-  if (end_of(after) != 0 && end_of(after) + kDeadOnArrivalMs > now_ms) {
-    add(key, end_of(after));
+  if (expiry_end_of(after) != 0 && expiry_end_of(after) + kDeadOnArrivalMs > now_ms) {
+    add(key, expiry_end_of(after));
   }
 }
 

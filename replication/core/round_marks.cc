@@ -55,7 +55,7 @@ bool has_mark(const State& state, uint32_t layer) {
 
 }  // namespace
 
-void ShardCore::see_other_round(uint16_t partition, Round agreed) {
+[[gnu::noinline]] void ShardCore::see_other_round(uint16_t partition, Round agreed) {
   Copy& copy = copies.at(partition);
   if (!is_credible(agreed)) {
     ++metrics.rounds_disbelieved;
@@ -94,7 +94,7 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
 
 // The node record says that copies are filling, too. But it is written later than the engine, and a
 // crash may come between the two. All layers share one stored mark, so all that fill are noted.
-bool ShardCore::store_loss(uint16_t partition) {
+[[gnu::noinline]] bool ShardCore::store_loss(uint16_t partition) {
   bool any_fills = false;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
     Copy& copy = copies.at(partitions_.in_layer(partition, layer));
@@ -118,7 +118,7 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
   return put_mark(partition, token);
 }
 
-StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
+[[gnu::noinline]] StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
   if (!takes_writes()) {
     return StoreStatus::kFailed;
   }
@@ -184,7 +184,7 @@ void ShardCore::vouch_no_more(uint16_t partition) {
 }
 
 /// A tombstone that was voted for may be gone from here, and what it covers come in once more.
-void ShardCore::vouch_for_agreed_alone(uint16_t partition) {
+[[gnu::noinline]] void ShardCore::vouch_for_agreed_alone(uint16_t partition) {
   Copy& copy = copies.at(partition);
   const bool was_saved = copy.saved_mark.clean != copy.saved_mark.round;
   copy.mark.clean = copy.mark.round;

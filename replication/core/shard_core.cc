@@ -149,7 +149,7 @@ uint8_t ShardCore::count_up(std::span<const NodeId> nodes) const {
       std::count_if(nodes.begin(), nodes.end(), [this](NodeId node) { return is_up(node); }));
 }
 
-std::vector<NodeId> ShardCore::holders(uint16_t partition) const {
+[[gnu::noinline]] std::vector<NodeId> ShardCore::holders(uint16_t partition) const {
   const auto serving = owners(partition);
   std::vector<NodeId> all(serving.begin(), serving.end());
   auto add = [&all](NodeId node) {
@@ -217,7 +217,8 @@ PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
   return shared;
 }
 
-Ack ShardCore::ack_while_moving(NodeId node, uint16_t partition, Durability durability) const {
+[[gnu::noinline]] Ack ShardCore::ack_while_moving(NodeId node, uint16_t partition,
+                                                  Durability durability) const {
   Ack ack;
   ack.node = node;
   ack.durability = durability;
@@ -244,7 +245,7 @@ std::span<const NodeId> ShardCore::fallbacks(uint16_t partition) {
   return place->second;
 }
 
-uint8_t ShardCore::fallbacks_up(uint16_t partition) {
+[[gnu::noinline]] uint8_t ShardCore::fallbacks_up(uint16_t partition) {
   const auto nodes = fallbacks(partition);
   return static_cast<uint8_t>(std::min<size_t>(
       UINT8_MAX, static_cast<size_t>(std::count_if(nodes.begin(), nodes.end(),
@@ -364,15 +365,16 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, co
   return status;
 }
 
-[[gnu::flatten]] StoreStatus ShardCore::commit(const KeyRef& asked, const LiveMark& before,
-                                               const LiveMark& after, std::string_view record,
-                                               Durability durability, StoreToken token, Now now) {
+[[gnu::noinline, gnu::flatten]] StoreStatus ShardCore::commit(
+    const KeyRef& asked, const LiveMark& before, const LiveMark& after, std::string_view record,
+    Durability durability, StoreToken token, Now now) {
   return commit_by(asked, before, after, record.size(), now,
                    [&](const KeyRef& key) { return ports.store(key, record, durability, token); });
 }
 
-StoreStatus ShardCore::commit_state(const KeyRef& asked, const LiveMark& before, const State& after,
-                                    Durability durability, StoreToken token, Now now) {
+[[gnu::noinline]] StoreStatus ShardCore::commit_state(const KeyRef& asked, const LiveMark& before,
+                                                      const State& after, Durability durability,
+                                                      StoreToken token, Now now) {
   if (!is_slow_to_encode(asked, after)) [[likely]] {
     return commit(asked, before, live_mark(after), ports.encode(asked, after), durability, token,
                   now);
@@ -398,9 +400,9 @@ StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, 
   return status;
 }
 
-StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before, const State& after,
-                                   std::string_view record, Durability durability,
-                                   StoreToken token) {
+[[gnu::noinline]] StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before,
+                                                     const State& after, std::string_view record,
+                                                     Durability durability, StoreToken token) {
   if (!takes_writes()) {
     ++metrics.hints_refused;
     return StoreStatus::kFailed;
@@ -462,8 +464,8 @@ Stamp ShardCore::stamp_floor(uint16_t partition) const {
              : std::max({cluster_->flush_stamp, mark.round, mark.clean, mark.bar, mark.begins});
 }
 
-[[gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state,
-                                        Stamp above) {
+[[gnu::noinline, gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition,
+                                                       const State& state, Stamp above) {
   return clock.next(now.cluster_ms,
                     std::max({above, state.highest_stamp(), stamp_floor(partition)}));
 }
@@ -514,7 +516,7 @@ uint64_t ShardCore::document_version() const {
   return (uint64_t{cluster_->generation - 1} << kGenerationShift) | cluster_->epoch;
 }
 
-void ShardCore::lose_writes(uint16_t partition) {
+[[gnu::noinline]] void ShardCore::lose_writes(uint16_t partition) {
   end_actor(partition);
   Copy& copy = copies.at(partition);
   const bool is_held = copy.state != CopyState::kNone && copy.state != CopyState::kDeparting;
@@ -526,7 +528,7 @@ void ShardCore::lose_writes(uint16_t partition) {
   }
 }
 
-void ShardCore::quarantine(const KeyRef& key) {
+[[gnu::noinline]] void ShardCore::quarantine(const KeyRef& key) {
   ++metrics.quarantined_records;
   large_keys.drop(key);
   if (key.hint_for != 0) {

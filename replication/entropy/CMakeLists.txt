@@ -1,3 +1,4 @@
-kindred_library(kindred_entropy
-  SOURCES budget.cc descent.cc latencies.cc saved_copy.cc tree.cc tree_build.cc
+kindred_room(kindred_entropy
+  WARM budget.cc latencies.cc tree.cc
+  COLD descent.cc saved_copy.cc tree_build.cc
   DEPENDS kindred_causal kindred_ring)

@@ -6,7 +6,7 @@ namespace kindred {
 
 namespace {
 
-constexpr uint64_t kUsPerSecond = 1'000'000;
+constexpr uint64_t kSecondUs = 1'000'000;
 // As long as two ticks: whoever wants something has asked in between.
 constexpr uint64_t kRefillUs = 10'000;
 constexpr uint64_t kRefillMaxUs = 200'000;  // of time that passed while nobody asked
@@ -121,9 +121,9 @@ void BackgroundBudget::refill(uint64_t now_us) {
   const auto wanting =
       static_cast<uint64_t>(std::count(is_wanted_.begin(), is_wanted_.end(), true));
   const uint64_t added =
-      figures_.bytes_per_s * std::min(passed_us, kRefillMaxUs) / kUsPerSecond / wanting;
+      figures_.bytes_per_s * std::min(passed_us, kRefillMaxUs) / kSecondUs / wanting;
   const auto saved_max =
-      std::max<int64_t>(1, static_cast<int64_t>(figures_.bytes_per_s * kSavedUs / kUsPerSecond));
+      std::max<int64_t>(1, static_cast<int64_t>(figures_.bytes_per_s * kSavedUs / kSecondUs));
   for (size_t work = 0; work < kBackgroundWorks; ++work) {
     if (is_wanted_[work] && tokens_[work] < saved_max) {
       tokens_[work] = std::min(saved_max, tokens_[work] + static_cast<int64_t>(added));

@@ -2,22 +2,14 @@
 
 #include <algorithm>
 #include <bit>
-#include <cstdio>
-#include <cstdlib>
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
+#include "replication/ring/invariant.h"
 
 namespace kindred {
 
 namespace {
-
-void require(bool holds, const char* invariant) {
-  if (!holds) [[unlikely]] {
-    std::fprintf(stderr, "tree invariant broken: %s\n", invariant);
-    std::abort();
-  }
-}
 
 uint64_t xor_of(const uint64_t* begin, const uint64_t* end) {
   uint64_t sum = 0;

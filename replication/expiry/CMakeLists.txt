@@ -1,1 +1,3 @@
-kindred_library(kindred_expiry SOURCES expiry_watch.cc DEPENDS kindred_core)
+kindred_room(kindred_expiry
+  WARM expiry_watch.cc
+  DEPENDS kindred_core)

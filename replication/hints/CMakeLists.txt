@@ -1,1 +1,3 @@
-kindred_library(kindred_hints SOURCES hint_book.cc hint_reader.cc DEPENDS kindred_causal kindred_ring)
+kindred_room(kindred_hints
+  COLD hint_book.cc hint_reader.cc
+  DEPENDS kindred_causal kindred_ring)

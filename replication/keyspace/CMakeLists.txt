@@ -1,2 +1,3 @@
-kindred_library(kindred_keyspace SOURCES full_key.cc key_groups.cc key_partitions.cc keyspace.cc keyspace_words.cc
-                DEPENDS kindred_ring)
+kindred_room(kindred_keyspace
+  WARM full_key.cc key_groups.cc key_partitions.cc keyspace.cc keyspace_words.cc
+  DEPENDS kindred_ring)

@@ -9,13 +9,13 @@ namespace kindred {
 
 namespace {
 
-bool is_valid(const Keyspace& keyspace) {
+bool is_valid_keyspace(const Keyspace& keyspace) {
   return pattern_flaw(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
          keyspace.resolver.size() <= kResolverBytesMax && keyspace.ttl_ms <= kKeyspaceTtlMsMax &&
          keyspace.copies <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
 
-auto place_of(Keyspaces& keyspaces, std::string_view pattern) {
+auto keyspace_place_of(Keyspaces& keyspaces, std::string_view pattern) {
   return std::ranges::lower_bound(keyspaces, pattern, {}, &Keyspace::pattern);
 }
 
@@ -67,7 +67,7 @@ bool is_valid(const Keyspaces& keyspaces) {
   };
   return keyspaces.size() <= kKeyspacesMax &&
          std::ranges::adjacent_find(keyspaces, disordered) == keyspaces.end() &&
-         std::ranges::all_of(keyspaces, [](const Keyspace& one) { return is_valid(one); });
+         std::ranges::all_of(keyspaces, [](const Keyspace& one) { return is_valid_keyspace(one); });
 }
 
 const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key) {
@@ -105,7 +105,7 @@ uint32_t copies_wanted(const Keyspaces& keyspaces, std::string_view pattern, uin
 }
 
 bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
-  const auto place = place_of(keyspaces, keyspace.pattern);
+  const auto place = keyspace_place_of(keyspaces, keyspace.pattern);
   if (place != keyspaces.end() && place->pattern == keyspace.pattern) {
     *place = std::move(keyspace);
     return true;
@@ -118,7 +118,7 @@ bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
 }
 
 bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern) {
-  const auto place = place_of(keyspaces, pattern);
+  const auto place = keyspace_place_of(keyspaces, pattern);
   if (place == keyspaces.end() || place->pattern != pattern) {
     return false;
   }

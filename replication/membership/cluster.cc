@@ -19,7 +19,7 @@ bool ring_names_members_alone(const Ring& ring, const std::unordered_set<NodeId>
   });
 }
 
-bool is_valid(const Move& move, const Ring& ring, const std::unordered_set<NodeId>& members) {
+bool is_valid_move(const Move& move, const Ring& ring, const std::unordered_set<NodeId>& members) {
   const auto& owners = move.new_owners;
   if (move.partition >= ring.partition_count() || owners.size() > kReplicasMax ||
       (move.phase != MovePhase::kReadOld && move.phase != MovePhase::kReadNew)) {
@@ -36,7 +36,7 @@ bool are_valid(const std::vector<Move>& moves, const Ring& ring,
   const auto disordered = [](const Move& a, const Move& b) { return a.partition >= b.partition; };
   return std::ranges::adjacent_find(moves, disordered) == moves.end() &&
          std::ranges::all_of(moves,
-                             [&](const Move& move) { return is_valid(move, ring, members); });
+                             [&](const Move& move) { return is_valid_move(move, ring, members); });
 }
 
 bool are_valid(const std::vector<CommittedUser>& users) {
@@ -63,9 +63,9 @@ bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
   return ring.layers() == 1 + layers.size();
 }
 
-bool is_valid(const StagedChange& change) {
+bool is_valid_change(const StagedChange& change) {
   const bool has_joining = change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace;
-  return (!has_joining || kindred::is_valid(change.joining)) &&
+  return (!has_joining || is_valid(change.joining)) &&
          (change.kind == ChangeKind::kJoin || change.node != 0);
 }
 
@@ -185,11 +185,12 @@ bool is_valid(const ClusterDocument& document) {
   }
   return ring_names_members_alone(document.ring, ids) &&
          are_valid(document.moves, document.ring, ids) && document.staged.size() <= kStagedMax &&
-         document.ancestors.size() <= kAncestorsMax && kindred::is_valid(document.keyspaces) &&
+         document.ancestors.size() <= kAncestorsMax && is_valid(document.keyspaces) &&
          are_valid(document.layers, document.ring) && are_valid(document.users) &&
          are_valid(document.databases, document.flush_stamp) &&
-         kindred::is_valid(document.regrouping.other) &&
-         std::ranges::all_of(document.staged, [](const auto& each) { return is_valid(each); }) &&
+         is_valid(document.regrouping.other) &&
+         std::ranges::all_of(document.staged,
+                             [](const auto& each) { return is_valid_change(each); }) &&
          (document.epochs.empty() || document.epochs.size() == document.ring.partition_count());
 }
 

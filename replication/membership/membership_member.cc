@@ -15,12 +15,12 @@ constexpr int64_t kOffsetLargeMs = 500;
 constexpr uint32_t kErrorLargeMs = 250;
 constexpr uint64_t kAdvancesGatherUs = 200'000;
 
-bool is_valid(const Hello& hello) {
-  return kindred::is_valid(hello.member) && hello.seeds.size() <= kSeedsMax &&
+bool is_valid_hello(const Hello& hello) {
+  return is_valid(hello.member) && hello.seeds.size() <= kSeedsMax &&
          hello.member.id == hello.sender.node && hello.member.directory == hello.sender.directory;
 }
 
-DocumentNumber number_of(const DocumentVersion& version) {
+DocumentNumber document_number_of(const DocumentVersion& version) {
   return {version.generation, version.epoch};
 }
 
@@ -47,7 +47,7 @@ std::shared_ptr<const ClusterDocument> Membership::without_keys(const ClusterDoc
 }
 
 void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
-  if (!is_valid(hello)) {
+  if (!is_valid_hello(hello)) {
     ++metrics_.rejected_messages;
     return;
   }
@@ -149,13 +149,13 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   if (liveness_.find(gossip.sender.node) == nullptr) {
     // One of the two has missed a document: it came, or it went.
     compare_version(from, gossip.version, now);
-    if (number_of(gossip.version) < kindred::number_of(*document_)) {
+    if (document_number_of(gossip.version) < kindred::number_of(*document_)) {
       offer_document(from, false);
     }
     return;
   }
   // What was long on its way may be of the directory that a document has replaced since.
-  if (number_of(gossip.version) >= kindred::number_of(*document_)) {
+  if (document_number_of(gossip.version) >= kindred::number_of(*document_)) {
     note_directory(gossip.sender.node, gossip.sender.directory, now);
   }
   SwimEffects effects;
@@ -350,7 +350,7 @@ void Membership::ask_for_document(const Address& from, LocalTime now) {
 
 void Membership::compare_version(const Address& from, const DocumentVersion& theirs,
                                  LocalTime now) {
-  if (number_of(theirs) > kindred::number_of(*record_.document)) {
+  if (document_number_of(theirs) > kindred::number_of(*record_.document)) {
     ask_for_document(from, now);
   }
 }

@@ -80,7 +80,7 @@ void Lists::assemble() {
   replicas = std::max(replicas, static_cast<uint32_t>(copies));  // while lists get shorter
   auto ring = Ring::make(count(), replicas, static_cast<uint32_t>(copies), std::move(flat),
                          count() / slot_partitions_);
-  ring_detail::require(ring.has_value(), "lists that changed make a ring");
+  require(ring.has_value(), "lists that changed make a ring");
   document_->ring = *std::move(ring);
   document_->moves.clear();
   for (std::optional<Move>& move : new_) {

@@ -33,7 +33,7 @@ Ring first_layer(const Ring& ring) {
   const auto flat = ring.flat_owners().first(std::size_t{ring.slot_partitions()} * ring.copies());
   auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.copies(),
                           {flat.begin(), flat.end()});
-  ring_detail::require(first.has_value(), "a layer of a ring makes a ring");
+  require(first.has_value(), "a layer of a ring makes a ring");
   return *std::move(first);
 }
 

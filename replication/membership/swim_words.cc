@@ -11,8 +11,8 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kAskSoonerUs = 100'000;
-constexpr std::size_t kHelpedMax = 64;   // questions under way for others
-constexpr std::size_t kLookedAtMax = 8;  // members that one exchange makes us ask
+constexpr std::size_t kHelpedMax = 64;       // questions under way for others
+constexpr std::size_t kAskedMembersMax = 8;  // members that one exchange makes us ask
 constexpr uint32_t kTellingsADoubling =
     3;  // a word is told so often for each doubling of the cluster
 constexpr std::size_t kFixedBytes = 1 + 8 + 8 + 8 + 1 + 4;
@@ -304,7 +304,7 @@ void Swim::on_exchange(const SwimPeer& from, const SwimMessage& message) {
       to_look_at.push_back(rumour);
     }
   }
-  for (std::size_t asked = 0; asked < kLookedAtMax && !to_look_at.empty(); ++asked) {
+  for (std::size_t asked = 0; asked < kAskedMembersMax && !to_look_at.empty(); ++asked) {
     const std::size_t chosen = random() % to_look_at.size();
     ask_sooner(*find_peer(to_look_at[chosen].node), &to_look_at[chosen]);
     to_look_at.erase(to_look_at.begin() + static_cast<std::ptrdiff_t>(chosen));

@@ -1,1 +1,4 @@
-kindred_library(kindred_quorum HOT SOURCES quorum.cc vote_count.cc DEPENDS kindred_causal kindred_ring)
+kindred_room(kindred_quorum
+  HOT quorum.cc
+  WARM vote_count.cc
+  DEPENDS kindred_causal kindred_ring)

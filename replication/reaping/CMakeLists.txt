@@ -1,1 +1,3 @@
-kindred_library(kindred_reaping SOURCES reaper.cc reaper_copies.cc round_voter.cc DEPENDS kindred_core)
+kindred_room(kindred_reaping
+  COLD reaper.cc reaper_copies.cc round_voter.cc
+  DEPENDS kindred_core)

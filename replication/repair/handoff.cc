@@ -9,8 +9,8 @@ namespace kindred {
 
 namespace {
 
-constexpr uint32_t kPageEntriesMax = 64;
-constexpr uint32_t kPageBytesMax = 1U << 20;
+constexpr uint32_t kHintPageEntriesMax = 64;
+constexpr uint32_t kHintPageBytesMax = 1U << 20;
 constexpr uint64_t kBackoffFirstUs = 100'000;
 constexpr uint64_t kBackoffMaxUs = 10'000'000;
 constexpr double kUsPerSecond = 1e6;
@@ -186,8 +186,8 @@ bool Handoff::is_moving(NodeId whose, Now now) {
 void Handoff::read_page(NodeId whose, Target& target, Now now) {
   FetchRange range = target.place.range(target.partition, ++last_read_);
   range.hint_for = whose;
-  range.entries_max = kPageEntriesMax;
-  range.bytes_max = kPageBytesMax;
+  range.entries_max = kHintPageEntriesMax;
+  range.bytes_max = kHintPageBytesMax;
   target.request = range.id;
   target.has_page = true;
   target.has_failed = false;

@@ -1,3 +1,5 @@
-kindred_library(kindred_replica HOT SOURCES fetches.cc late_writes.cc look_replica.cc look_turns.cc replica.cc tree_answers.cc proposals.cc proposal_records.cc
-  catch_ups.cc difference_answers.cc
+kindred_room(kindred_replica
+  HOT fetches.cc late_writes.cc replica.cc
+  WARM catch_ups.cc difference_answers.cc look_replica.cc look_turns.cc proposal_records.cc proposals.cc
+  COLD tree_answers.cc
   DEPENDS kindred_core)

@@ -5,7 +5,7 @@
 
 namespace kindred {
 
-[[gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
+[[gnu::noinline, gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
   if (core_.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }

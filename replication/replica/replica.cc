@@ -52,7 +52,8 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   }
 }
 
-[[gnu::flatten]] void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
+[[gnu::noinline, gnu::flatten]] void Replica::on_replicate(NodeId from, const Replicate& message,
+                                                           Now now) {
   const bool is_hint = message.key.hint_for != 0;
   if (is_hint && message.key.hint_for == core_.self && core_.has_cluster() &&
       core_.cluster().holds(message.key.partition, core_.self)) {

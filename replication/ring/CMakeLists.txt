@@ -1,1 +1,3 @@
-kindred_library(kindred_ring SOURCES slot.cc ring.cc share.cc flow.cc claim.cc tokens.cc walk.cc)
+kindred_room(kindred_ring
+  WARM flow.cc ring.cc slot.cc walk.cc
+  COLD claim.cc share.cc tokens.cc)

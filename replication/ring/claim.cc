@@ -17,7 +17,6 @@ namespace kindred {
 namespace {
 
 using ring_detail::MinCostFlow;
-using ring_detail::require;
 
 // A unit away from the ideal share costs more than all the moves that a cycle of the residual
 // graph can change: one a copy (2^14 partitions times 2^6 replicas).

@@ -3,15 +3,15 @@
 #include <cstdio>
 #include <cstdlib>
 
-namespace kindred::ring_detail {
+namespace kindred {
 
-/// Ends the process when an invariant of the ring is broken; on in every build, because a wrong
-/// ring would put acknowledged data where nobody looks for it.
+/// Ends the process when an invariant is broken. On in every build: to go on would put acknowledged
+/// data where nobody looks for it, or give a client another question's answer.
 inline void require(bool holds, const char* invariant) {
   if (!holds) [[unlikely]] {
-    std::fprintf(stderr, "ring invariant broken: %s\n", invariant);
+    std::fprintf(stderr, "invariant broken: %s\n", invariant);
     std::abort();
   }
 }
 
-}  // namespace kindred::ring_detail
+}  // namespace kindred

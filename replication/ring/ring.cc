@@ -78,8 +78,8 @@ std::uint64_t ring_hash(const Ring& ring) {
 }
 
 std::uint64_t copies_to_transfer(const Ring& from, const Ring& to) {
-  ring_detail::require(from.partition_count() == to.partition_count(),
-                       "compared rings have the same partition count");
+  require(from.partition_count() == to.partition_count(),
+          "compared rings have the same partition count");
   std::uint64_t count = 0;
   for (PartitionIndex partition = 0; partition < to.partition_count(); ++partition) {
     for (const NodeId node : to.owners(partition)) {

@@ -10,8 +10,6 @@
 namespace kindred {
 namespace {
 
-using ring_detail::require;
-
 // Numerators stay under 2^21 (partitions times copies) and denominators under 2^40 (members times
 // weight), so that cross products fit 64 bits.
 struct Level {

@@ -13,8 +13,6 @@
 namespace kindred {
 namespace {
 
-using ring_detail::require;
-
 constexpr std::uint64_t kPositionsPerSlot = std::uint64_t{1} << 50;
 static_assert(kPositionsPerSlot * (kSlotCount - 1) + (kPositionsPerSlot - 1) == UINT64_MAX);
 

@@ -83,7 +83,7 @@ BitfieldResult run_one(const BitfieldOp& op, std::string& bytes) {
   return adds ? now : static_cast<int64_t>(old);
 }
 
-bool is_valid(const BitfieldOp& op) {
+bool is_valid_field(const BitfieldOp& op) {
   return op.kind <= BitfieldOp::Kind::kIncrement && op.overflow <= BitfieldOp::Overflow::kFail &&
          op.bits >= 1 && op.bits <= (op.is_signed ? 64 : 63) &&
          op.offset_bits <= kBitfieldOffsetMax;
@@ -173,7 +173,7 @@ bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops) {
     op.bits = static_cast<uint8_t>(from[3]);
     std::memcpy(&op.offset_bits, from + 4, sizeof op.offset_bits);
     std::memcpy(&op.value, from + 4 + sizeof op.offset_bits, sizeof op.value);
-    if (is_signed > 1 || !is_valid(op)) {
+    if (is_signed > 1 || !is_valid_field(op)) {
       return false;
     }
     from += kOpBytes;

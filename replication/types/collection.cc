@@ -285,7 +285,10 @@ void Collection::join_head(const State& other, std::vector<Dot>* removed) {
 }
 
 bool Collection::prune(std::span<const ActorId> in_use) {
-  boost::container::flat_set<ActorId> kept(in_use.begin(), in_use.end());
+  boost::container::flat_set<ActorId> kept;
+  for (const ActorId actor : in_use) {
+    kept.insert(actor);  // the constructor for a range takes seconds to compile
+  }
   by_dot_.visit(0, [&kept](const Sibling& sibling) {
     kept.insert(sibling.dot.actor);
     return true;

@@ -144,7 +144,7 @@ std::vector<Element> elements_in(const ElementRequest& request) {
   return elements;
 }
 
-Outcome put_elements(const ElementRequest& request, State* state, uint64_t now_ms) {
+Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms) {
   Outcome outcome;
   outcome.integer =
       static_cast<int64_t>(put_elements(state, request.type, elements_in(request), now_ms));
@@ -261,7 +261,7 @@ Outcome rank(const ElementRequest& request, const State& state, uint64_t now_ms)
 Outcome put_if_absent(const ElementRequest& request, State* state, uint64_t now_ms) {
   const bool is_there =
       Elements(*state, request.type, now_ms).find(request.arguments.front()).has_value();
-  return is_there ? Outcome{} : put_elements(request, state, now_ms);
+  return is_there ? Outcome{} : add_elements(request, state, now_ms);
 }
 
 /// Whether the key would have too many elements, or bytes, after the request.
@@ -408,9 +408,9 @@ Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
   switch (request.what) {
     case What::kReplace:
       state->siblings.clear();
-      return put_elements(request, state, now_ms);
+      return add_elements(request, state, now_ms);
     case What::kPut:
-      return put_elements(request, state, now_ms);
+      return add_elements(request, state, now_ms);
     case What::kPutIfAbsent:
       return put_if_absent(request, state, now_ms);
     case What::kRemove:

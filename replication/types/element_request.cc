@@ -18,7 +18,7 @@ bool is_of_hyperloglog(ElementRequest::What what) {
   return what == ElementRequest::What::kAddHashed || what == ElementRequest::What::kMergeHashed;
 }
 
-bool fits(uint8_t type, ElementRequest::What what) {
+bool is_request_of_type(uint8_t type, ElementRequest::What what) {
   if (type == kTypeHyperLogLog || is_of_hyperloglog(what)) {
     return type == kTypeHyperLogLog && is_of_hyperloglog(what);
   }
@@ -73,7 +73,7 @@ bool decode_request(std::string_view bytes, ElementRequest* request) {
     request->arguments.push_back(taker.take_bytes());
   }
   return is_marked && taker.ok() && taker.at_end() && is_known(request->what) &&
-         fits(request->type, request->what);
+         is_request_of_type(request->type, request->what);
 }
 
 std::optional<ElementWriteHead> element_write_of(const Operation& operation) {

@@ -116,7 +116,7 @@ std::vector<const Sibling*> elements_at(const Collection& all, const Ranks& rank
   return elements;
 }
 
-std::optional<Outcome> tell_members(const Collection& all, const ElementRequest& request) {
+std::optional<Outcome> excerpt_members(const Collection& all, const ElementRequest& request) {
   SortedRange range;
   const auto ranks = ranks_meant(all, request, &range);
   if (!ranks) {
@@ -134,7 +134,7 @@ std::optional<Outcome> tell_members(const Collection& all, const ElementRequest&
   return outcome;
 }
 
-std::optional<Outcome> tell_rank(const Collection& all, const ElementRequest& request) {
+std::optional<Outcome> excerpt_rank(const Collection& all, const ElementRequest& request) {
   if (!all.is_plain() || request.arguments.empty()) {
     return std::nullopt;
   }
@@ -157,7 +157,7 @@ std::optional<Outcome> tell_rank(const Collection& all, const ElementRequest& re
 }
 
 /// Of a list: LRANGE.
-std::optional<Outcome> tell_places(const Collection& all, const ElementRequest& request) {
+std::optional<Outcome> excerpt_places(const Collection& all, const ElementRequest& request) {
   if (!all.is_plain()) {
     return std::nullopt;
   }
@@ -174,16 +174,16 @@ std::optional<Outcome> tell_places(const Collection& all, const ElementRequest& 
   return outcome;
 }
 
-std::optional<Outcome> answer_request(const Collection& all, const ElementRequest& request,
-                                      uint64_t now_ms) {
+std::optional<Outcome> excerpt_for_request(const Collection& all, const ElementRequest& request,
+                                           uint64_t now_ms) {
   switch (request.what) {
     case What::kRange:
     case What::kRangeCount:
-      return tell_members(all, request);
+      return excerpt_members(all, request);
     case What::kRank:
-      return tell_rank(all, request);
+      return excerpt_rank(all, request);
     case What::kListRange:
-      return tell_places(all, request);
+      return excerpt_places(all, request);
     default:
       break;
   }
@@ -209,7 +209,7 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
   ElementRequest count;
   count.type = request.type = all.type();
   count.what = What::kCount;
-  std::optional<Outcome> outcome = answer_request(all, count, now_ms);
+  std::optional<Outcome> outcome = excerpt_for_request(all, count, now_ms);
   Excerpt excerpt(all);
   if (!outcome || !excerpt.add(request)) {
     return std::nullopt;
@@ -510,7 +510,7 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
       return std::nullopt;
     }
     if (request.type == all.type()) {
-      std::optional<Outcome> answer = answer_request(all, request, now_ms);
+      std::optional<Outcome> answer = excerpt_for_request(all, request, now_ms);
       if (!answer) {
         return std::nullopt;
       }

@@ -35,7 +35,7 @@ uint32_t gather(uint64_t wide) {
   return static_cast<uint32_t>(wide | wide >> 16);
 }
 
-uint64_t number_of(const GeoCell& cell) {
+uint64_t cell_number_of(const GeoCell& cell) {
   return spread(cell.north) | spread(cell.east) << 1;
 }
 
@@ -93,12 +93,12 @@ GeoCell neighbour_of(const GeoCell& cell, int north, int east) {
 
 GeoScores scores_in(const GeoCell& cell) {
   const unsigned finer = 2 * (kGeoBits - cell.bits);
-  const uint64_t number = number_of(cell);
+  const uint64_t number = cell_number_of(cell);
   return {static_cast<double>(number << finer), static_cast<double>((number + 1) << finer)};
 }
 
 double geo_score(const GeoPoint& point) {
-  return static_cast<double>(number_of(geo_cell(point, kGeoBits)));
+  return static_cast<double>(cell_number_of(geo_cell(point, kGeoBits)));
 }
 
 GeoPoint geo_point(double score) {
@@ -111,8 +111,9 @@ GeoPoint geo_point(double score) {
 
 std::string geo_text(double score) {
   const GeoPoint point = geo_point(score);
-  const uint64_t number = number_of({place_in(point.latitude, kPoleLatitude, kGeoBits),
-                                     place_in(point.longitude, kLongitudeMax, kGeoBits), kGeoBits});
+  const uint64_t number =
+      cell_number_of({place_in(point.latitude, kPoleLatitude, kGeoBits),
+                      place_in(point.longitude, kLongitudeMax, kGeoBits), kGeoBits});
   std::string text;
   for (size_t i = 1; i <= kTextDigitsKnown; ++i) {
     text.push_back(kTextDigits[(number >> (2 * kGeoBits - 5 * i)) & 31U]);

@@ -16,7 +16,7 @@ namespace {
 
 // Redis's payload: "HYLL", the encoding, three zeros, the count that was told last (8 bytes,
 // little-endian; the highest bit is set where it holds no more), the registers.
-constexpr std::string_view kMagic = "HYLL";
+constexpr std::string_view kHyperLogLogMagic = "HYLL";
 constexpr size_t kEncodingAt = 4;
 constexpr size_t kCountAt = 8;
 constexpr size_t kPayloadHeadBytes = 16;
@@ -64,7 +64,7 @@ uint64_t hash_of(std::string_view bytes) {
 }
 
 std::string head(uint8_t encoding) {
-  std::string bytes(kMagic);
+  std::string bytes(kHyperLogLogMagic);
   bytes.push_back(static_cast<char>(encoding));
   bytes.resize(kPayloadHeadBytes, '\0');
   std::memcpy(&bytes[kCountAt], &kCountIsOld, sizeof kCountIsOld);
@@ -142,7 +142,7 @@ Outcome flaw(HyperLogLogFlaw flaw) {
 }  // namespace
 
 bool HyperLogLog::is_payload(std::string_view bytes) {
-  if (bytes.size() < kPayloadHeadBytes || !bytes.starts_with(kMagic)) {
+  if (bytes.size() < kPayloadHeadBytes || !bytes.starts_with(kHyperLogLogMagic)) {
     return false;
   }
   const auto encoding = static_cast<uint8_t>(bytes[kEncodingAt]);

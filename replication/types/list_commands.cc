@@ -43,7 +43,7 @@ Outcome tell_elements(std::span<const uint32_t> meant, const State& state) {
 }
 
 /// Those from place `first` to `last`, both counted from the end where they are below 0 (LRANGE).
-std::span<const uint32_t> part_of(const Order& order, int64_t first, int64_t last) {
+std::span<const uint32_t> list_part_of(const Order& order, int64_t first, int64_t last) {
   const auto size = static_cast<int64_t>(order.size());
   first = std::max<int64_t>(first < 0 ? first + size : first, 0);
   last = std::min(last < 0 ? last + size : last, size - 1);
@@ -64,7 +64,7 @@ ListEnd end_of(const ElementRequest& request) {
   return request.cursor == 0 ? ListEnd::kFirst : ListEnd::kLast;
 }
 
-Outcome find(const ElementRequest& request, const State& state, const Order& order) {
+Outcome find_in_list(const ElementRequest& request, const State& state, const Order& order) {
   int64_t wanted = 0;
   int64_t compared_max = 0;
   if (request.arguments.size() != 3 || !parse_integer(request.arguments[1], &wanted) ||
@@ -108,7 +108,7 @@ Order at_hand(Order order, const State& state, uint64_t now_ms) {
 }
 
 /// Takes siblings off.
-void remove(State* state, Order places) {
+void remove_from_list(State* state, Order places) {
   add_hidden(*state, &places);
   auto& siblings = state->siblings;
   std::vector<bool> goes(siblings.size());
@@ -137,8 +137,8 @@ size_t added_by(const ElementRequest& request) {
 
 /// Whether the list would have too many elements, or bytes, after the request. What two sides of a
 /// cut made larger can still be changed.
-OutcomeCode check_size(const ElementRequest& request, const State& state, const Order& order,
-                       const MutationLimits& limits) {
+OutcomeCode check_list_size(const ElementRequest& request, const State& state, const Order& order,
+                            const MutationLimits& limits) {
   const Beside beside = request.what == What::kReplace ? Beside{} : limits.beside;
   const size_t added = added_by(request);
   if (added == 0 && request.what != What::kSetAt) {
@@ -181,7 +181,7 @@ Outcome lend(const ElementRequest& request, State* state, const Order& order, ui
     ItemWriter items;
     items.add(bytes_of_element(old));
     items.add(place_of(old));
-    remove(state, taken);
+    remove_from_list(state, taken);
     const auto away_ms = static_cast<uint64_t>(std::max<int64_t>(request.integer, 0));
     state->siblings.push_back(lent_element(old, now_ms + away_ms));
     Outcome outcome = told_items(std::move(items));
@@ -194,7 +194,7 @@ Outcome lend(const ElementRequest& request, State* state, const Order& order, ui
   }
   const Sibling shown =
       placed_element(request.arguments.front(), bytes_of_element(state->siblings[found]));
-  remove(state, {static_cast<uint32_t>(found)});
+  remove_from_list(state, {static_cast<uint32_t>(found)});
   state->siblings.push_back(shown);
   return changed(order.size() + 1);
 }
@@ -211,13 +211,13 @@ Outcome pop(const ElementRequest& request, State* state, const Order& order, siz
   outcome.applied = !taken.empty();
   outcome.integer = static_cast<int64_t>(length);
   if (outcome.applied) {
-    remove(state, taken);
+    remove_from_list(state, taken);
   }
   return outcome;
 }
 
 Outcome set_at(const ElementRequest& request, State* state, const Order& order) {
-  const auto meant = part_of(order, request.integer, request.integer);
+  const auto meant = list_part_of(order, request.integer, request.integer);
   Outcome outcome = changed(order.size());
   if (meant.empty()) {
     outcome.applied = false;
@@ -228,7 +228,7 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
   if (old.dot.is_zero()) {
     old = std::move(written);
   } else {
-    remove(state, {meant.front()});
+    remove_from_list(state, {meant.front()});
     state->siblings.push_back(std::move(written));
   }
   return outcome;
@@ -304,7 +304,7 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
   Outcome outcome = changed(meant.size());
   outcome.applied = !meant.empty();
   if (outcome.applied) {
-    remove(state, meant);
+    remove_from_list(state, meant);
   }
   return outcome;
 }
@@ -319,7 +319,7 @@ Outcome trim(const ElementRequest& request, State* state, const Order& order, si
     Order gone = taken_from(order, ListEnd::kFirst, static_cast<int64_t>(first));
     const Order behind = taken_from(order, ListEnd::kLast, static_cast<int64_t>(last));
     gone.insert(gone.end(), behind.begin(), behind.end());
-    remove(state, gone);
+    remove_from_list(state, gone);
   }
   return outcome;
 }
@@ -362,10 +362,10 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
       return outcome;
     }
     case What::kListRange:
-      return tell_elements(part_of(order, request.integer, static_cast<int64_t>(request.cursor)),
-                           state);
+      return tell_elements(
+          list_part_of(order, request.integer, static_cast<int64_t>(request.cursor)), state);
     case What::kListFind:
-      return find(request, state, order);
+      return find_in_list(request, state, order);
     case What::kListEnd:
       return tell_end(request, state, at_hand(order, state, now_ms));
     default:
@@ -380,7 +380,7 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
   }
   const bool replaces = request.what == What::kReplace;
   Order order = replaces ? Order() : list_order(*state, now_ms);
-  if (const OutcomeCode code = check_size(request, *state, order, limits);
+  if (const OutcomeCode code = check_list_size(request, *state, order, limits);
       code != OutcomeCode::kOk) {
     return failure(code);
   }
@@ -417,7 +417,7 @@ void renew_list(State* state, uint64_t now_ms) {
   for (const uint32_t place : order) {
     renewed.push_back(pushed_element(ListEnd::kLast, bytes_of_element(state->siblings[place])));
   }
-  remove(state, order);
+  remove_from_list(state, order);
   state->siblings.insert(state->siblings.end(), renewed.begin(), renewed.end());
 }
 

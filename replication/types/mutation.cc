@@ -21,7 +21,7 @@ Mutation refuse(OutcomeCode code) {
   return result;
 }
 
-Mutation write_value(Value value, uint64_t expire_at_ms) {
+Mutation write_string_value(Value value, uint64_t expire_at_ms) {
   Mutation result;
   result.effect = Mutation::Effect::kRegister;
   result.value = std::move(value);
@@ -36,7 +36,7 @@ bool is_no_string(const Sibling* old) {
 
 /// In place of `old`, with its expiry.
 Mutation write_bytes(std::string&& bytes, const Sibling* old) {
-  return write_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
+  return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
 
 void tell_old(Mutation& mutation, const Sibling* old) {
@@ -55,7 +55,7 @@ Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint6
   Mutation result;
   if (!refused) {
     const bool keep = set.terms.keeps_expiry && old != nullptr;
-    result = write_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
+    result = write_string_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
     if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
       result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
     }
@@ -153,8 +153,8 @@ Mutation mutate_increment(string_change::Increment increment, const Sibling* old
   if (__builtin_add_overflow(number, increment.by, &sum)) {
     return refuse(OutcomeCode::kOverflow);
   }
-  Mutation result =
-      write_value(Value::copied(std::to_string(sum)), old != nullptr ? old->expire_at_ms : 0);
+  Mutation result = write_string_value(Value::copied(std::to_string(sum)),
+                                       old != nullptr ? old->expire_at_ms : 0);
   result.outcome.integer = sum;
   return result;
 }
@@ -170,8 +170,8 @@ Mutation mutate_increment_float(string_change::IncrementByFloat increment, const
   if (!is_finite(sum)) {
     return refuse(OutcomeCode::kNanOrInfinity);
   }
-  Mutation result =
-      write_value(Value::copied(format_long_double(sum)), old != nullptr ? old->expire_at_ms : 0);
+  Mutation result = write_string_value(Value::copied(format_long_double(sum)),
+                                       old != nullptr ? old->expire_at_ms : 0);
   result.outcome.value = result.value;
   result.outcome.has_value = true;
   return result;

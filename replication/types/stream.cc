@@ -21,12 +21,12 @@ enum class Kind : uint8_t {
   kPending,      // group, id; when it was delivered, how often, consumer
 };
 
-std::string name_of(Kind kind) {
+std::string element_name_of(Kind kind) {
   return {static_cast<char>(kind)};
 }
 
 std::string name_in_group(Kind kind, std::string_view group) {
-  std::string name = name_of(kind);
+  std::string name = element_name_of(kind);
   put_bytes(&name, group);
   return name;
 }
@@ -55,17 +55,17 @@ std::optional<StreamId> entry_id(const Element& element) {
 }
 
 std::string figures_name() {
-  return name_of(Kind::kFigures);
+  return element_name_of(Kind::kFigures);
 }
 
 std::string entry_name(const StreamId& id) {
-  std::string name = name_of(Kind::kEntry);
+  std::string name = element_name_of(Kind::kEntry);
   put(&name, id);
   return name;
 }
 
 std::string group_name(std::string_view group) {
-  return name_of(Kind::kGroup).append(group);
+  return element_name_of(Kind::kGroup).append(group);
 }
 
 std::string consumer_name(std::string_view group, std::string_view consumer) {

@@ -52,7 +52,7 @@ bool is_as_expected(const TransactionProgram::Action& action, const Outcome& out
 }
 
 /// Whether the operation is one that such an action may have.
-bool fits(Link link, const Operation& operation) {
+bool fits_link(Link link, const Operation& operation) {
   if (is_of_versions(operation)) {
     return link == Link::kNone;
   }
@@ -339,7 +339,8 @@ bool decode_program(std::string_view bytes, TransactionProgram* program) {
     if (is_of_versions(action)) {
       action.context = take_context(taker);
     }
-    if (key >= key_count || !is_action(action.kind, action.modification) || !fits(link, action)) {
+    if (key >= key_count || !is_action(action.kind, action.modification) ||
+        !fits_link(link, action)) {
       return false;
     }
   }

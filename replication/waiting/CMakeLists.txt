@@ -1,1 +1,3 @@
-kindred_library(kindred_waiting SOURCES key_waits.cc wait_queue.cc DEPENDS kindred_core kindred_types)
+kindred_room(kindred_waiting
+  WARM key_waits.cc wait_queue.cc
+  DEPENDS kindred_core kindred_types)

@@ -1,6 +1,7 @@
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 
 # Who may do what; knows neither sockets nor sessions.
-kindred_library(kindred_access
-  SOURCES access_log.cc password.cc rate_meter.cc selector.cc user.cc users.cc
+kindred_room(kindred_access
+  WARM rate_meter.cc selector.cc user.cc
+  COLD access_log.cc password.cc users.cc
   DEPENDS kindred_command kindred_hmac kindred_resp OpenSSL::Crypto)

@@ -13,7 +13,7 @@ namespace {
 constexpr std::string_view kBlanks = " \t\r";  // between the words of a line
 
 /// The rule, but for the password that it may hold: for logs and error texts.
-std::string without_secret(const std::string& rule) {
+std::string rule_without_secret(const std::string& rule) {
   if (!rule.empty() && (rule.front() == '>' || rule.front() == '<')) {
     return rule.substr(0, 1) + "(redacted)";
   }
@@ -54,7 +54,7 @@ std::string made_user(std::string_view name, std::span<const std::string_view> w
   }
   User user{std::string(name)};
   if (const auto failed = apply_all(user, rules)) {
-    return "Error in applying operation '" + without_secret(failed->rule) +
+    return "Error in applying operation '" + rule_without_secret(failed->rule) +
            "': " + std::string(text_of(failed->flaw));
   }
   *made = std::move(user);

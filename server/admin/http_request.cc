@@ -26,7 +26,7 @@ HttpRequestParser::~HttpRequestParser() = default;
 
 namespace {
 
-std::string text_of(boost::beast::string_view text) {
+std::string string_of(boost::beast::string_view text) {
   return std::string(text.data(), text.size());
 }
 
@@ -56,10 +56,10 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
     return head_->bytes + unread_.size() > kHeadBytesMax ? Progress::kTooLarge : Progress::kMore;
   }
   const auto& message = parser.get();
-  const std::string target = text_of(message.target());
-  request->method = text_of(message.method_string());
+  const std::string target = string_of(message.target());
+  request->method = string_of(message.method_string());
   request->path = target.substr(0, target.find('?'));
-  request->authorization = text_of(message[http::field::authorization]);
+  request->authorization = string_of(message[http::field::authorization]);
   request->keeps_alive = message.keep_alive();
   request->has_body = parser.chunked() || parser.content_length().value_or(0) > 0;
   head_ = std::make_unique<Head>();

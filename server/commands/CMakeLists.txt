@@ -1,14 +1,15 @@
 # A command has one home: its row, its arguments and its replies.
-kindred_library(kindred_commands
-  SOURCES acl.cc backup.cc bitmaps.cc client_modes.cc client_tracking.cc clients.cc cluster.cc config.cc connection.cc
-          databases.cc dump.cc elements.cc
-          exec.cc families.cc gather.cc functions.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc introspection.cc keys.cc keyspaces.cc
-          key_wait.cc latency.cc lcs.cc library_load.cc list_pops.cc lists.cc memory.cc monitor.cc move_element.cc moves.cc options.cc pause.cc
-          places.cc pop_first.cc pubsub.cc read.cc ring.cc ring_changes.cc ring_status.cc running_scripts.cc save.cc scan.cc scores.cc
-          script_commands.cc script_keys.cc script_order.cc script_request.cc script_run.cc script_sharing.cc queue_draft.cc scripts.cc
-          server.cc set_algebra.cc sets.cc slowlog.cc sort.cc sorted_algebra.cc sorted_pops.cc sorted_sets.cc stages.cc
-          store_members.cc stream_groups.cc stream_ids.cc stream_info.cc stream_reads.cc streams.cc strings.cc transactions.cc
-          versions.cc watch.cc
+kindred_room(kindred_commands
+  WARM bitmaps.cc connection.cc elements.cc exec.cc gather.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc
+       key_wait.cc keys.cc lcs.cc list_pops.cc lists.cc move_element.cc options.cc pop_first.cc pubsub.cc
+       queue_draft.cc read.cc scan.cc scores.cc script_commands.cc script_keys.cc script_order.cc script_request.cc
+       script_run.cc script_sharing.cc scripts.cc set_algebra.cc sets.cc sort.cc sorted_algebra.cc sorted_pops.cc
+       sorted_sets.cc stages.cc store_members.cc stream_groups.cc stream_ids.cc stream_reads.cc streams.cc strings.cc
+       transactions.cc versions.cc watch.cc
+  COLD acl.cc backup.cc client_modes.cc client_tracking.cc clients.cc cluster.cc config.cc databases.cc dump.cc
+       families.cc functions.cc introspection.cc keyspaces.cc latency.cc library_load.cc memory.cc monitor.cc moves.cc
+       pause.cc places.cc ring.cc ring_changes.cc ring_status.cc running_scripts.cc save.cc server.cc slowlog.cc
+       stream_info.cc
   DEPENDS kindred_rdb kindred_session)
 
 # Writes docs/commands.md and docs/commands/, which a unit test compares with the committed pages.

@@ -20,6 +20,8 @@ namespace kindred {
 
 namespace {
 
+using Link = TransactionProgram::Link;
+
 constexpr std::string_view kBadBitOffset = "ERR bit offset is not an integer or out of range";
 constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
 constexpr std::string_view kBadBitType =
@@ -57,7 +59,7 @@ void tell_first_result(Call& call, Outcome& outcome) {
   call.reply().integer(results.front().value_or(0));
 }
 
-void tell_results(Call& call, Outcome& outcome) {
+void tell_bitfield_results(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -174,7 +176,7 @@ class BitfieldWords {
 
 /// [start [end [BYTE|BIT]]] at `index`, as the text of what is wrong with it, if anything is: Redis
 /// says so only of keys that exist.
-std::string_view take_range(Call& call, size_t index, StringQuestion* range) {
+std::string_view take_bit_range(Call& call, size_t index, StringQuestion* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
     return error_text::kSyntax;
@@ -257,7 +259,6 @@ class CombineBits final : public Stages {
   }
 
   static TransactionProgram::Link link_of(BitwiseOp op, bool is_first) {
-    using Link = TransactionProgram::Link;
     if (is_first) {
       return op == BitwiseOp::kNot ? Link::kTakeInverse : Link::kTakeBits;
     }
@@ -360,14 +361,15 @@ void run_getbit(Call& call) {
   }
 }
 
-void run_bitfield(Call& call) {
+void run_bitfield_command(Call& call) {
   auto ops = BitfieldWords().read(call);
   if (!ops) {
     return;
   }
   if (bytes_written(*ops) > 0) {
     const std::string program = encode_bitfield(*ops);
-    call.submit(call.modification(string_change::EditBits{.program = program}), tell_results);
+    call.submit(call.modification(string_change::EditBits{.program = program}),
+                tell_bitfield_results);
     return;
   }
   const std::string program = encode_bitfield(*ops);
@@ -376,7 +378,7 @@ void run_bitfield(Call& call) {
 
 void run_bitcount(Call& call) {
   StringQuestion range{.what = StringQuestion::What::kBitCount};
-  std::string_view wrong = take_range(call, 2, &range);
+  std::string_view wrong = take_bit_range(call, 2, &range);
   if (wrong.empty() && call.arg_count() == 3) {
     wrong = error_text::kSyntax;
   }
@@ -393,7 +395,7 @@ void run_bitpos(Call& call) {
     return;
   }
   StringQuestion range{.what = StringQuestion::What::kBitPosition, .is_set_wanted = *bit == 1};
-  const std::string_view wrong = take_range(call, 3, &range);
+  const std::string_view wrong = take_bit_range(call, 3, &range);
   ask_or_refuse(call, range, wrong);
 }
 
@@ -430,7 +432,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .syntax = "key [start end [BYTE | BIT]]"},
     {.name = "bitfield",
      .id = CommandId::kBitfield,
-     .run = run_bitfield,
+     .run = run_bitfield_command,
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -447,7 +449,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
                "value | INCRBY encoding offset increment>> ...]"},
     {.name = "bitfield_ro",
      .id = CommandId::kBitfieldRo,
-     .run = run_bitfield,
+     .run = run_bitfield_command,
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},

@@ -114,7 +114,7 @@ void write_shard(ReplyWriter& reply, const View& view, const Member& member) {
   reply.bulk(is_up(view, member) ? "online" : "fail");
 }
 
-std::string info_text(const View& view) {
+std::string cluster_info_text(const View& view) {
   size_t slots_held = 0;
   for (const HeldRange& range : view.ranges) {
     slots_held += range.last - range.first + 1U;
@@ -225,7 +225,7 @@ void run_cluster_getkeysinslot(Call& call) {
 }
 
 void run_cluster_info(Call& call) {
-  call.reply().verbatim("txt", info_text(view_of(call)));
+  call.reply().verbatim("txt", cluster_info_text(view_of(call)));
 }
 
 void run_cluster_nodes(Call& call) {

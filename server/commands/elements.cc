@@ -123,6 +123,12 @@ void tell_count_of(Call& call, Outcome& outcome) {
   }
 }
 
+void tell_applied(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().integer(outcome.applied ? 1 : 0);
+  }
+}
+
 void tell_whether(Call& call, Outcome& outcome) {
   if (has_answer(call, outcome)) {
     call.reply().integer(ItemReader(outcome.value.bytes()).next() ? 1 : 0);

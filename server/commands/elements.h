@@ -32,6 +32,7 @@ void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer r
 
 // Renderers.
 void tell_count_of(Call& call, Outcome& outcome);  // the outcome's integer
+void tell_applied(Call& call, Outcome& outcome);   // 1 where the write was made, else 0
 void tell_whether(Call& call, Outcome& outcome);   // 1 where the only item is there, else 0
 void tell_one(Call& call, Outcome& outcome);       // the only item, or null
 void tell_items(Call& call, Outcome& outcome);     // an array of all items

@@ -24,7 +24,7 @@ namespace {
 constexpr size_t kItemsAPlace = 3;
 
 /// What is told of a place beside its name: bits of the slot's number.
-enum Told : int64_t { kDistance = 1, kScore = 2, kPoint = 4 };
+enum GeoDetail : int64_t { kDistance = 1, kScore = 2, kPoint = 4 };
 
 struct SearchOptions {
   GeoSearch search;
@@ -244,7 +244,7 @@ void tell_places_found(Call& call, Outcome& outcome) {
   }
   const std::vector<std::string_view> items = items_of(outcome);
   const int64_t told = call.slot().number;
-  const auto has = [told](Told what) { return (told & what) != 0; };
+  const auto has = [told](GeoDetail what) { return (told & what) != 0; };
   const size_t parts = 1 + (has(kDistance) ? 1 : 0) + (has(kScore) ? 1 : 0) + (has(kPoint) ? 1 : 0);
   ReplyWriter& reply = call.reply();
   reply.array(items.size() / kItemsAPlace);

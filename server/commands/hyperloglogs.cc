@@ -32,14 +32,14 @@ void write_count(Call& call, int64_t count) {
   }
 }
 
-void tell_added(Call& call, Outcome& outcome) {
+void tell_pfadd(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     write_count(call, outcome.integer);
   }
 }
 
 void run_pfadd(Call& call) {
-  submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), tell_added);
+  submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), tell_pfadd);
 }
 
 void tell_distinct(Call& call, Outcome& outcome) {
@@ -48,7 +48,7 @@ void tell_distinct(Call& call, Outcome& outcome) {
     answer_question({.what = StringQuestion::What::kDistinct},
                     found_sibling(outcome, call.now_ms()), &outcome);
   }
-  tell_added(call, outcome);
+  tell_pfadd(call, outcome);
 }
 
 /// Joins what reads of several keys found, in whatever order their answers come. Of several flaws

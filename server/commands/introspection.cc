@@ -10,10 +10,6 @@ namespace kindred {
 
 namespace {
 
-std::span<const std::string_view> arguments_after(Call& call, size_t names) {
-  return call.args().subspan(names);
-}
-
 void run_command(Call& call) {
   write_command_table(call.reply());
 }
@@ -23,23 +19,23 @@ void run_command_count(Call& call) {
 }
 
 void run_command_docs(Call& call) {
-  write_command_docs(arguments_after(call, 2), call.reply());
+  write_command_docs(call.args().subspan(2), call.reply());
 }
 
 void run_command_info(Call& call) {
-  write_command_info(arguments_after(call, 2), call.reply());
+  write_command_info(call.args().subspan(2), call.reply());
 }
 
 void run_command_list(Call& call) {
-  write_command_list(arguments_after(call, 2), call.reply());
+  write_command_list(call.args().subspan(2), call.reply());
 }
 
 void run_command_getkeys(Call& call) {
-  write_command_getkeys(arguments_after(call, 2), call.reply());
+  write_command_getkeys(call.args().subspan(2), call.reply());
 }
 
 void run_command_getkeysandflags(Call& call) {
-  write_command_getkeysandflags(arguments_after(call, 2), call.reply());
+  write_command_getkeysandflags(call.args().subspan(2), call.reply());
 }
 
 constexpr CommandSpec kCommandSubcommands[] = {

@@ -5,6 +5,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/record/key.h"
 #include "protocol/resp/number.h"
+#include "server/commands/elements.h"
 #include "server/commands/families.h"
 #include "server/commands/gather.h"
 #include "server/commands/handlers.h"
@@ -14,12 +15,6 @@
 namespace kindred {
 
 namespace {
-
-void tell_applied(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().integer(outcome.applied ? 1 : 0);
-  }
-}
 
 void tell_count(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {

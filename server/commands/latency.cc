@@ -20,9 +20,9 @@ struct Sum {
   SessionStats stats;
 };
 
-class Histogram final : public Task {
+class TellHistograms final : public Task {
  public:
-  explicit Histogram(std::vector<const CommandSpec*> specs) : specs_(std::move(specs)) {}
+  explicit TellHistograms(std::vector<const CommandSpec*> specs) : specs_(std::move(specs)) {}
 
   void start(Call& call) override {
     call.ask_service([&](NodeService& service, ClientToken token) {
@@ -98,7 +98,7 @@ void run_latency_histogram(Call& call) {
       add_with_subcommands(*spec, &specs);
     }
   }
-  call.start(std::make_unique<Histogram>(std::move(specs)));
+  call.start(std::make_unique<TellHistograms>(std::move(specs)));
 }
 
 /// LATEST, HISTORY: no spikes.

@@ -87,7 +87,7 @@ class LcsTable {
   std::vector<uint32_t> cells_;
 };
 
-void write_range(uint32_t first, uint32_t last, ReplyWriter& reply) {
+void write_match_range(uint32_t first, uint32_t last, ReplyWriter& reply) {
   reply.array(2);
   reply.integer(first);
   reply.integer(last);
@@ -162,8 +162,8 @@ class Lcs final : public Stages {
     reply.array(matches.size());
     for (const LcsMatch& match : matches) {
       reply.array(options_.with_lengths ? 3 : 2);
-      write_range(match.a_first, match.a_last, reply);
-      write_range(match.b_first, match.b_last, reply);
+      write_match_range(match.a_first, match.a_last, reply);
+      write_match_range(match.b_first, match.b_last, reply);
       if (options_.with_lengths) {
         reply.integer(match.length());
       }

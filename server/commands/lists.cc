@@ -225,7 +225,7 @@ std::optional<FindOptions> find_options(Call& call) {
   return options;
 }
 
-void tell_places(Call& call, Outcome& outcome) {
+void tell_positions(Call& call, Outcome& outcome) {
   if (has_answer(call, outcome)) {
     const std::vector<std::string_view> places = items_of(outcome);
     call.reply().array(places.size());
@@ -256,7 +256,7 @@ void run_lpos(Call& call) {
   const std::string compared_max = std::to_string(options->compared_max);
   request.integer = options->rank;
   request.arguments = {call.arg(2), count, compared_max};
-  submit_request(call, request, options->count ? tell_places : tell_place);
+  submit_request(call, request, options->count ? tell_positions : tell_place);
 }
 
 constexpr CommandSpec kListsCommands[] = {

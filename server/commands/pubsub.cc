@@ -14,7 +14,7 @@ namespace kindred {
 
 namespace {
 
-ListenKind kind_of(CommandId id) {
+ListenKind listen_kind_of(CommandId id) {
   switch (id) {
     case CommandId::kPsubscribe:
     case CommandId::kPunsubscribe:
@@ -31,7 +31,7 @@ ListenKind kind_of(CommandId id) {
 }
 
 /// What replies count: shard channels by themselves, channels and patterns together.
-int64_t counted(const Session& session, ListenKind kind) {
+int64_t counted_channels(const Session& session, ListenKind kind) {
   const ListenedNames& names = session.listened();
   const size_t count =
       kind == ListenKind::kShardChannel
@@ -52,7 +52,7 @@ void tell_change(Call& call, ListenKind kind, const std::string* name) {
   } else {
     reply.null();
   }
-  reply.integer(counted(call.session(), kind));
+  reply.integer(counted_channels(call.session(), kind));
 }
 
 /// Asks all nodes. Their clients hear of a publication before it is answered.
@@ -60,7 +60,7 @@ class AskListeners final : public Task {
  public:
   AskListeners(Call& call, Question::Kind kind, std::span<const std::string_view> words)
       : question_{kind,
-                  kind_of(call.spec().id) == ListenKind::kShardChannel,
+                  listen_kind_of(call.spec().id) == ListenKind::kShardChannel,
                   {words.begin(), words.end() - (kind == Question::Kind::kPublish ? 1 : 0)}} {
     if (kind == Question::Kind::kPublish) {
       question_.add_message(words.back());
@@ -105,7 +105,7 @@ class AskListeners final : public Task {
 };
 
 void run_subscribe(Call& call) {
-  const ListenKind kind = kind_of(call.spec().id);
+  const ListenKind kind = listen_kind_of(call.spec().id);
   for (size_t i = 1; i < call.arg_count(); ++i) {
     const std::string name(call.arg(i));
     call.session().listen(kind, name);
@@ -114,7 +114,7 @@ void run_subscribe(Call& call) {
 }
 
 void run_unsubscribe(Call& call) {
-  const ListenKind kind = kind_of(call.spec().id);
+  const ListenKind kind = listen_kind_of(call.spec().id);
   Session& session = call.session();
   std::vector<std::string> names;
   for (size_t i = 1; i < call.arg_count(); ++i) {

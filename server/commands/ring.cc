@@ -70,7 +70,7 @@ class Hints final : public Task {
 };
 
 /// RING TRANSFERS: the partitions that move, and this node's copies that are not whole.
-class Transfers final : public Task {
+class TellTransfers final : public Task {
  public:
   void start(Call& call) override {
     call.ask_service([](NodeService& service, ClientToken token) { service.ring_figures(token); });
@@ -219,7 +219,7 @@ void run_ring_preflist(Call& call) {
 }
 
 void run_ring_transfers(Call& call) {
-  call.start(std::make_unique<Transfers>());
+  call.start(std::make_unique<TellTransfers>());
 }
 
 constexpr std::string_view kFacts = "nondeterministic_output";
@@ -241,8 +241,8 @@ constexpr CommandSpec question(std::string_view name, CommandId id, CommandHandl
 }
 
 /// What an operator changes. `arity` and `syntax` as in CommandSpec.
-constexpr CommandSpec change(std::string_view name, CommandId id, CommandHandler run, int arity,
-                             std::string_view summary, std::string_view syntax) {
+constexpr CommandSpec change_row(std::string_view name, CommandId id, CommandHandler run, int arity,
+                                 std::string_view summary, std::string_view syntax) {
   return {.name = name,
           .id = id,
           .run = run,
@@ -272,13 +272,14 @@ constexpr CommandSpec kRingSubcommands[] = {
      .summary = "Makes every node keep a copy of all that it holds now, under that name.",
      .syntax = "name",
      .tips = kFacts},
-    change("ring|clear", CommandId::kRingClear, run_ring_clear, -2,
-           "Drops the staged changes; GOSSIP: this node forgets what was said about the members.",
-           "[GOSSIP]"),
-    change("ring|commit", CommandId::kRingCommit, run_ring_commit, 2,
-           "Commits the staged changes and answers the new epoch.", ""),
-    change("ring|drain", CommandId::kRingDrain, run_ring_drain, 2,
-           "Leaves coordination to other nodes until this one is restarted.", ""),
+    change_row(
+        "ring|clear", CommandId::kRingClear, run_ring_clear, -2,
+        "Drops the staged changes; GOSSIP: this node forgets what was said about the members.",
+        "[GOSSIP]"),
+    change_row("ring|commit", CommandId::kRingCommit, run_ring_commit, 2,
+               "Commits the staged changes and answers the new epoch.", ""),
+    change_row("ring|drain", CommandId::kRingDrain, run_ring_drain, 2,
+               "Leaves coordination to other nodes until this one is restarted.", ""),
     {.name = "ring|help",
      .id = CommandId::kRingHelp,
      .run = run_help,
@@ -291,12 +292,13 @@ constexpr CommandSpec kRingSubcommands[] = {
     question("ring|hints", CommandId::kRingHints, run_ring_hints,
              "Lists the hints that this node keeps, by the node they are for.",
              "O(N) in the number of members"),
-    change("ring|join", CommandId::kRingJoin, run_ring_join, -3,
-           "Stages that a waiting node joins; asked at the waiting node, the member to join at.",
-           "host:peerport [NOW]"),
-    change("ring|leave", CommandId::kRingLeave, run_ring_leave, -2,
-           "Stages that a node hands everything over and goes; this one, if none is named.",
-           "[node] [NOW]"),
+    change_row(
+        "ring|join", CommandId::kRingJoin, run_ring_join, -3,
+        "Stages that a waiting node joins; asked at the waiting node, the member to join at.",
+        "host:peerport [NOW]"),
+    change_row("ring|leave", CommandId::kRingLeave, run_ring_leave, -2,
+               "Stages that a node hands everything over and goes; this one, if none is named.",
+               "[node] [NOW]"),
     question("ring|members", CommandId::kRingMembers, run_ring_members,
              "Lists the members, what they hold and whether they are up.",
              "O(N) in the number of partitions"),
@@ -318,9 +320,9 @@ constexpr CommandSpec kRingSubcommands[] = {
     question("ring|plan", CommandId::kRingPlan, run_ring_plan,
              "Shows what committing the staged changes would move.",
              "O(N) in the number of partitions"),
-    change("ring|remove", CommandId::kRingRemove, run_ring_remove, -3,
-           "Stages that a dead node is taken off the ring; FORCE: at once, without a majority.",
-           "node [FORCE] [NOW]"),
+    change_row("ring|remove", CommandId::kRingRemove, run_ring_remove, -3,
+               "Stages that a dead node is taken off the ring; FORCE: at once, without a majority.",
+               "node [FORCE] [NOW]"),
     {.name = "ring|repair",
      .id = CommandId::kRingRepair,
      .run = run_ring_repair,
@@ -336,9 +338,9 @@ constexpr CommandSpec kRingSubcommands[] = {
          "and repairs what differs.",
      .syntax = "[partition]",
      .tips = kFacts},
-    change("ring|replace", CommandId::kRingReplace, run_ring_replace, -4,
-           "Stages that a waiting node takes the places of a dead one.",
-           "dead host:peerport [NOW]"),
+    change_row("ring|replace", CommandId::kRingReplace, run_ring_replace, -4,
+               "Stages that a waiting node takes the places of a dead one.",
+               "dead host:peerport [NOW]"),
     question("ring|status", CommandId::kRingStatus, run_ring_status,
              "Sums up the ring: its epoch, quorums, members and what is moving.",
              "O(N) in the number of partitions"),

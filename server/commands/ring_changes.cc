@@ -154,10 +154,10 @@ class Plan final : public Task {
 };
 
 /// Asks the node to do something to itself.
-class AskNode final : public Task {
+class OrderNode final : public Task {
  public:
   using Request = void (NodeService::*)(ClientToken);
-  explicit AskNode(Request request) : request_(request) {}
+  explicit OrderNode(Request request) : request_(request) {}
 
   void start(Call& call) override {
     call.ask_service(
@@ -178,7 +178,7 @@ class AskNode final : public Task {
 }  // namespace
 
 void run_ring_drain(Call& call) {
-  call.start(std::make_unique<AskNode>(&NodeService::drain));
+  call.start(std::make_unique<OrderNode>(&NodeService::drain));
 }
 
 void run_ring_join(Call& call) {
@@ -203,7 +203,7 @@ void run_ring_commit(Call& call) {
 
 void run_ring_clear(Call& call) {
   if (call.arg_count() == 3 && is_word(call.arg(2), "gossip")) {
-    call.start(std::make_unique<AskNode>(&NodeService::clear_gossip));
+    call.start(std::make_unique<OrderNode>(&NodeService::clear_gossip));
     return;
   }
   change(call, RingRequest::kClear, 0, 0);

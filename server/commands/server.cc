@@ -15,15 +15,11 @@ namespace kindred {
 
 namespace {
 
-std::span<const std::string_view> arguments_after(Call& call, size_t names) {
-  return call.args().subspan(names);
-}
-
 class Info final : public Task {
  public:
   void start(Call& call) override {
     std::vector<std::string> sections;
-    for (const std::string_view section : arguments_after(call, 1)) {
+    for (const std::string_view section : call.args().subspan(1)) {
       sections.emplace_back(section);
     }
     if (sections.empty()) {
@@ -60,7 +56,7 @@ void run_shutdown(Call& call) {
   bool save = false;
   bool nosave = false;
   bool abort = false;
-  for (const std::string_view option : arguments_after(call, 1)) {
+  for (const std::string_view option : call.args().subspan(1)) {
     if (is_word(option, "save")) {
       save = true;
     } else if (is_word(option, "nosave")) {

@@ -21,7 +21,7 @@ namespace kindred {
 namespace {
 
 /// A weight as Redis reads it: by strtod, so an empty text is 0.
-std::optional<double> weight_of(const std::string& text) {
+std::optional<double> sort_weight_of(const std::string& text) {
   char* end = nullptr;
   errno = 0;
   const double weight = std::strtod(text.c_str(), &end);
@@ -170,7 +170,7 @@ class Sort final : public Stages {
       for (Item& item : items_) {
         const std::optional<std::string> text =
             by_pattern ? item.weight : std::optional(item.element);
-        const auto number = text ? weight_of(*text) : std::optional(0.0);
+        const auto number = text ? sort_weight_of(*text) : std::optional(0.0);
         if (!number) {
           call.error("ERR One or more scores can't be converted into double");
           return;

@@ -3,7 +3,7 @@
 #include <memory>
 #include <utility>
 
-#include "server/session/invariant.h"
+#include "replication/ring/invariant.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {

@@ -287,7 +287,7 @@ void run_xsetid(Call& call) {
   submit_request(call, request, tell_last_id_set);
 }
 
-void tell_range(Call& call, Outcome& outcome) {
+void tell_stream_range(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
   }
@@ -331,7 +331,7 @@ void run_range(Call& call) {
   request.cursor = is_reversed ? stream_flag::kReversed : 0;
   request.arguments = {bytes_of(*lowest), bytes_of(*highest)};
   call.slot().number = wanted;
-  submit_request(call, request, tell_range);
+  submit_request(call, request, tell_stream_range);
 }
 
 constexpr CommandSpec kStreamsCommands[] = {

@@ -6,6 +6,7 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "server/commands/elements.h"
 #include "server/commands/families.h"
 #include "server/commands/gather.h"
 #include "server/commands/handlers.h"
@@ -27,12 +28,6 @@ void tell_ok(Call& call, Outcome& outcome) {
 void tell_integer(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(outcome.integer);
-  }
-}
-
-void tell_applied(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().integer(outcome.applied ? 1 : 0);
   }
 }
 

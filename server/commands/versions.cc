@@ -18,19 +18,12 @@
 #include "server/commands/gather.h"
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
+#include "server/session/cluster_text.h"
 #include "server/session/ring_view.h"
 
 namespace kindred {
 
 namespace {
-
-std::string hex(uint64_t number) {
-  char digits[16];
-  for (int i = 15; i >= 0; --i, number >>= 4) {
-    digits[i] = "0123456789abcdef"[number & 0xf];
-  }
-  return {digits, sizeof(digits)};
-}
 
 std::string dot_text(const Dot& dot) {
   return hex(dot.actor) + "@" + std::to_string(dot.stamp);

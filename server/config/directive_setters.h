@@ -3,6 +3,7 @@
 #include <span>
 #include <string>
 
+#include "protocol/resp/ascii.h"
 #include "server/config/config.h"
 #include "server/config/value_text.h"
 

@@ -1,6 +1,7 @@
 // What is shown of the directive table: CONFIG's answers, --help and the page of the docs.
 #include <algorithm>
 
+#include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 #include "server/config/directives.h"
 #include "server/config/fixed_answers.h"
@@ -16,7 +17,7 @@ bool matches(std::string_view name, const std::vector<std::string>& globs) {
   });
 }
 
-std::vector<std::string> split_words(const std::string& text) {
+std::vector<std::string> split_value(const std::string& text) {
   std::vector<std::string> words;
   for (size_t begin = text.find_first_not_of(' '); begin != std::string::npos;) {
     const size_t end = std::min(text.find(' ', begin), text.size());
@@ -59,7 +60,7 @@ std::string set_at_runtime(Config& config,
     }
     std::vector<std::string> words = {value};
     if (directive->argument.find(' ') != std::string_view::npos) {
-      words = split_words(value);
+      words = split_value(value);
     }
     const std::string wrong = directive->set(changed, words);
     if (!wrong.empty()) {

@@ -4,6 +4,7 @@
 #include <bit>
 #include <utility>
 
+#include "protocol/resp/ascii.h"
 #include "replication/keyspace/keyspace_words.h"
 #include "server/access/users.h"
 #include "server/config/directive_setters.h"

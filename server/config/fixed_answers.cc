@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/resp/ascii.h"
 #include "server/config/value_text.h"
 
 namespace kindred {

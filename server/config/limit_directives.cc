@@ -2,6 +2,7 @@
 #include <optional>
 
 #include "protocol/command/keyspace_events.h"
+#include "protocol/resp/ascii.h"
 #include "replication/ports/large_ports.h"
 #include "server/config/directive_setters.h"
 

@@ -1,4 +1,5 @@
 #include "server/config/value_text.h"
+#include "protocol/resp/ascii.h"
 
 #include <algorithm>
 #include <charconv>
@@ -66,13 +67,6 @@ std::optional<SeedAddress> parse_seed(std::string_view text) {
 std::string to_text(const SeedAddress& seed) {
   const bool is_v6 = seed.host.find(':') != std::string::npos;
   return (is_v6 ? "[" + seed.host + "]" : seed.host) + ":" + std::to_string(seed.port);
-}
-
-std::string lower_case(std::string_view text) {
-  std::string out(text);
-  std::transform(out.begin(), out.end(), out.begin(),
-                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
-  return out;
 }
 
 }  // namespace kindred

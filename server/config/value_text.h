@@ -17,6 +17,5 @@ std::optional<bool> parse_yes_no(std::string_view text);
 /// "HOST:PORT", "[v6]:PORT".
 std::optional<SeedAddress> parse_seed(std::string_view text);
 std::string to_text(const SeedAddress& seed);
-std::string lower_case(std::string_view text);
 
 }  // namespace kindred

@@ -1,4 +1,4 @@
 # What a node counts, and how INFO tells it.
-kindred_library(kindred_figures
-  SOURCES figures.cc info.cc process_figures.cc
+kindred_room(kindred_figures
+  COLD figures.cc info.cc process_figures.cc
   DEPENDS kindred_command kindred_config kindred_membership kindred_shard kindred_plugin_api kindred_session)

@@ -14,6 +14,7 @@
 #include "server/config/value_text.h"
 #include "server/figures/figures.h"
 #include "server/figures/process_figures.h"
+#include "server/session/cluster_text.h"
 
 namespace kindred {
 
@@ -57,12 +58,6 @@ std::string kilobytes(uint64_t bytes) {
 void overhead_lines(std::string* out, const std::string& name, uint64_t outer, uint64_t inner) {
   line(out, name + "_ratio", ratio(outer, inner));
   line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
-}
-
-std::string hex(uint64_t number) {
-  char text[17];
-  std::snprintf(text, sizeof text, "%016llx", static_cast<unsigned long long>(number));
-  return text;
 }
 
 void server_section(const NodeFigures& figures, std::string* out) {

@@ -1,5 +1,5 @@
 # The only room that knows libuv.
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
-kindred_library(kindred_io
-  SOURCES loop.cc socket_address.cc tcp.cc tcp_listener.cc
+kindred_room(kindred_io
+  WARM loop.cc socket_address.cc tcp.cc tcp_listener.cc
   DEPENDS PkgConfig::LIBUV)

@@ -32,7 +32,7 @@ void close_and_delete(Handle* handle, Raw* raw) {
 
 // The callback may destroy the handle's owner; the function itself is kept until it has returned.
 template <typename Handle>
-void call(void* handle) {
+void call_back(void* handle) {
   const auto keep = static_cast<Handle*>(handle)->callback;
   if (keep) {
     (*keep)();
@@ -151,10 +151,10 @@ Timer::~Timer() {
 void Timer::start(uint64_t delay_ms, uint64_t repeat_ms) {
   // libuv counts from when the turn began; without this a timer set late in a turn fires early.
   uv_update_time(handle_->raw.loop);
-  must(
-      uv_timer_start(
-          &handle_->raw, [](uv_timer_t* timer) { call<Handle>(timer->data); }, delay_ms, repeat_ms),
-      "uv_timer_start");
+  must(uv_timer_start(
+           &handle_->raw, [](uv_timer_t* timer) { call_back<Handle>(timer->data); }, delay_ms,
+           repeat_ms),
+       "uv_timer_start");
 }
 
 void Timer::stop() {
@@ -173,7 +173,7 @@ struct Wakeup::Handle {
 Wakeup::Wakeup(Loop& loop, std::function<void()> callback) : handle_(new Handle) {
   handle_->callback = shared(std::move(callback));
   must(uv_async_init(loop.raw(), &handle_->raw,
-                     [](uv_async_t* async) { call<Handle>(async->data); }),
+                     [](uv_async_t* async) { call_back<Handle>(async->data); }),
        "uv_async_init");
   handle_->raw.data = handle_;
 }
@@ -197,7 +197,7 @@ SignalWatcher::SignalWatcher(Loop& loop, int signal_number, std::function<void()
   must(uv_signal_init(loop.raw(), &handle_->raw), "uv_signal_init");
   handle_->raw.data = handle_;
   must(uv_signal_start(
-           &handle_->raw, [](uv_signal_t* watcher, int) { call<Handle>(watcher->data); },
+           &handle_->raw, [](uv_signal_t* watcher, int) { call_back<Handle>(watcher->data); },
            signal_number),
        "uv_signal_start");
 }

@@ -1,2 +1,4 @@
 find_package(spdlog REQUIRED)
-    kindred_library(kindred_log SOURCES log.cc DEPENDS kindred_config spdlog::spdlog)
+kindred_room(kindred_log
+  CATCHING log.cc
+  DEPENDS kindred_config spdlog::spdlog)

@@ -5,7 +5,11 @@ find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 find_package(boost_context REQUIRED CONFIG)
 
 # Lua as Redis's scripts know it; knows neither sessions nor commands.
-kindred_library(kindred_lua
-  SOURCES cmsgpack.cc engine.cc fiber.cc json.cc library.cc library_store.cc random.cc redis_library.cc register_function.cc runner.cc
-          runner_libraries.cc sandbox.cc script.cc script_store.cc stack.cc struct.cc values.cc matcher.cc patterns.cc library_bytes.cc script_bytes.cc
-  DEPENDS kindred_record kindred_resp Boost::context OpenSSL::Crypto PkgConfig::LUA PkgConfig::LUA_CJSON PkgConfig::LUA_BITOP)
+kindred_room(kindred_lua
+  CATCHING fiber.cc
+  WARM cmsgpack.cc engine.cc json.cc matcher.cc patterns.cc random.cc redis_library.cc runner.cc script.cc
+       script_store.cc stack.cc struct.cc values.cc
+  COLD library.cc library_bytes.cc library_store.cc register_function.cc runner_libraries.cc sandbox.cc
+       script_bytes.cc
+  DEPENDS kindred_record kindred_resp Boost::context OpenSSL::Crypto PkgConfig::LUA PkgConfig::LUA_CJSON
+          PkgConfig::LUA_BITOP)

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdlib>
 #include <lua.hpp>
-#include <new>
 #include <utility>
 
+#include "replication/ring/invariant.h"
 #include "server/lua/runner.h"
 #include "server/lua/sandbox.h"
 
@@ -135,9 +135,8 @@ void ScriptEngine::forget_libraries() {
 
 void ScriptEngine::push_factory(const Script& script) {
   std::string error;
-  if (!compile(script, &error)) {
-    throw std::bad_alloc();  // nothing else can fail the second time
-  }
+  // Only memory can lack the second time.
+  require(compile(script, &error), "a script that was compiled compiles again");
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, factories_.at(script.sha));
 }
 

@@ -1,5 +1,6 @@
 #include "server/lua/fiber.h"
 
+#include <boost/context/fiber.hpp>
 #include <boost/context/protected_fixedsize_stack.hpp>
 #include <memory>
 #include <utility>
@@ -35,21 +36,27 @@ constexpr size_t kStackBytes = size_t{4} << 20;
 
 }  // namespace
 
-Fiber::Fiber(std::function<void()> body) : body_(std::move(body)) {
+struct Fiber::Contexts {
+  boost::context::fiber inside;
+  boost::context::fiber outside;
+};
+
+Fiber::Fiber(std::function<void()> body)
+    : body_(std::move(body)), contexts_(std::make_unique<Contexts>()) {
   boost::context::protected_fixedsize_stack stacks(kStackBytes);
   const boost::context::stack_context stack = stacks.allocate();
   inner_.bottom = static_cast<const char*>(stack.sp) - stack.size;
   inner_.bytes = stack.size;
-  inside_ = boost::context::fiber(std::allocator_arg,
-                                  boost::context::preallocated(stack.sp, stack.size, stack), stacks,
-                                  [this](boost::context::fiber&& outside) {
-                                    arrive(inner_, &outer_);
-                                    outside_ = std::move(outside);
-                                    body_();
-                                    is_over_ = true;
-                                    leave(inner_, outer_);
-                                    return std::move(outside_);
-                                  });
+  contexts_->inside = boost::context::fiber(
+      std::allocator_arg, boost::context::preallocated(stack.sp, stack.size, stack), stacks,
+      [this](boost::context::fiber&& outside) {
+        arrive(inner_, &outer_);
+        contexts_->outside = std::move(outside);
+        body_();
+        is_over_ = true;
+        leave(inner_, outer_);
+        return std::move(contexts_->outside);
+      });
 #ifdef KINDRED_THREAD_SANITIZER
   inner_.thread = __tsan_create_fiber(0);
 #endif
@@ -66,13 +73,13 @@ void Fiber::resume() {
   outer_.thread = __tsan_get_current_fiber();
 #endif
   leave(outer_, inner_);
-  inside_ = std::move(inside_).resume();
+  contexts_->inside = std::move(contexts_->inside).resume();
   arrive(outer_, nullptr);
 }
 
 void Fiber::suspend() {
   leave(inner_, outer_);
-  outside_ = std::move(outside_).resume();
+  contexts_->outside = std::move(contexts_->outside).resume();
   arrive(inner_, &outer_);
 }
 

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <boost/context/fiber.hpp>
 #include <cstddef>
 #include <functional>
+#include <memory>
 
 namespace kindred {
 
@@ -34,8 +34,8 @@ class Fiber {
   static void arrive(Side& at, Side* from);
 
   std::function<void()> body_;
-  boost::context::fiber inside_;
-  boost::context::fiber outside_;
+  struct Contexts;  // Boost's header can't be compiled without exceptions
+  std::unique_ptr<Contexts> contexts_;
   Side inner_;
   Side outer_;
   bool is_over_ = false;

@@ -125,7 +125,7 @@ void free_buffer(lua_State* lua) {
   }
 }
 
-int encode(lua_State* lua) {
+int encode_json(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
   JsonSize size(lua);
   size.add();
@@ -150,7 +150,7 @@ int make_another(lua_State* lua) {
 void guard(lua_State* lua) {
   lua_getfield(lua, -1, "encode");
   lua_getfield(lua, -2, "encode_keep_buffer");
-  lua_pushcclosure(lua, encode, 2);
+  lua_pushcclosure(lua, encode_json, 2);
   lua_setfield(lua, -2, "encode");
   wrap(lua, "new", make_another);
   for (const char* name :

@@ -34,8 +34,8 @@ bool read_words(const std::vector<std::string_view>& words, std::string* name, s
 }  // namespace
 
 const char* flaw_of_name(std::string_view name) {
-  constexpr size_t kNameBytesMax = 255;
-  if (name.size() > kNameBytesMax) {
+  constexpr size_t kLibraryNameBytesMax = 255;
+  if (name.size() > kLibraryNameBytesMax) {
     return "Names of libraries and functions can be 255 characters long at most";
   }
   const bool is_of_its_letters = !name.empty() && std::all_of(name.begin(), name.end(), [](char c) {

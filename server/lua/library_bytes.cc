@@ -31,7 +31,7 @@ LibraryStamp read_stamp(ByteReader& reader) {
   return {ms, reader.u64()};
 }
 
-void write_function(ByteWriter& writer, const LibraryFunction& function) {
+void encode_function(ByteWriter& writer, const LibraryFunction& function) {
   writer.sized(function.name);
   uint8_t bits = 0;
   for (size_t i = 0; i < std::size(kFlagsByBit); ++i) {
@@ -58,19 +58,19 @@ LibraryFunction read_function(ByteReader& reader) {
   return function;
 }
 
-void write_library(ByteWriter& writer, const Library& library) {
+void encode_library(ByteWriter& writer, const Library& library) {
   writer.sized(library.body);
   if (KINDRED_SCRIPT_BUG(functions_not_told)) {
     return writer.varint(0);
   }
   writer.varint(library.functions.size());
   for (const LibraryFunction& function : library.functions) {
-    write_function(writer, function);
+    encode_function(writer, function);
   }
 }
 
 /// Null where it is malformed.
-std::shared_ptr<const Library> read_library(ByteReader& reader, std::string_view name) {
+std::shared_ptr<const Library> decode_library(ByteReader& reader, std::string_view name) {
   std::string flaw;
   std::shared_ptr<Library> library = make_library(reader.sized(), &flaw);
   if (library == nullptr || library->name != name) {
@@ -100,7 +100,7 @@ std::string encode_libraries(const LibraryNews& news) {
                                                  : Told::kLibrary;
     writer.u8(static_cast<uint8_t>(told));
     if (told == Told::kLibrary) {
-      write_library(writer, *entry.library);
+      encode_library(writer, *entry.library);
     }
   }
   return bytes;
@@ -120,7 +120,7 @@ bool decode_libraries(std::string_view bytes, LibraryNews* news) {
     const uint8_t told = reader.u8();
     entry.is_deleted = told == static_cast<uint8_t>(Told::kDeleted);
     if (told == static_cast<uint8_t>(Told::kLibrary)) {
-      entry.library = read_library(reader, name);
+      entry.library = decode_library(reader, name);
     }
     if (told > static_cast<uint8_t>(Told::kLibrary) ||
         (told == static_cast<uint8_t>(Told::kLibrary) && entry.library == nullptr)) {

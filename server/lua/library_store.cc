@@ -21,7 +21,7 @@ std::string taken_function(const LibraryTable& table, const Library& library) {
   return {};
 }
 
-void add_to(LibraryTable* table, const std::shared_ptr<const Library>& library) {
+void add_to_table(LibraryTable* table, const std::shared_ptr<const Library>& library) {
   table->libraries.emplace(library->name, library);
   for (const LibraryFunction& function : library->functions) {
     table->functions.emplace(lower_case(function.name), LibraryTable::Function{library, &function});
@@ -115,7 +115,7 @@ LibraryStore::Change LibraryStore::add(const std::vector<std::shared_ptr<const L
     if (!change.function.empty()) {
       return change;
     }
-    add_to(table.get(), library);
+    add_to_table(table.get(), library);
   }
   const size_t deleted =
       policy == Policy::kFlush
@@ -261,7 +261,7 @@ std::vector<std::string> LibraryStore::renew_table() {
   for (auto* entry : entries) {
     if (taken_function(*table, *entry->second.library).empty() ||
         KINDRED_SCRIPT_BUG(function_of_two_libraries)) {
-      add_to(table.get(), entry->second.library);
+      add_to_table(table.get(), entry->second.library);
     } else {
       entry->second.is_deleted = true;  // of the same stamp, so that it may be loaded again
       entry->second.library = nullptr;

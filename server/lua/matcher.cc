@@ -13,11 +13,11 @@ namespace {
 
 /// `%` and that letter. A capital stands for all other bytes, and what names no class for itself.
 bool is_of_class(unsigned char byte, unsigned char letter) {
-  constexpr std::string_view kLetters = "acdlpsuwxz";
+  constexpr std::string_view kClassLetters = "acdlpsuwxz";
   constexpr int (*kTests[])(int) = {
       ::isalpha, ::iscntrl, ::isdigit, ::islower,  ::ispunct,
       ::isspace, ::isupper, ::isalnum, ::isxdigit, [](int c) { return c == 0 ? 1 : 0; }};
-  const size_t place = kLetters.find(static_cast<char>(std::tolower(letter)));
+  const size_t place = kClassLetters.find(static_cast<char>(std::tolower(letter)));
   return place == std::string_view::npos
              ? byte == letter
              : (kTests[place](byte) != 0) == (std::islower(letter) != 0);

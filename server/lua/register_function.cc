@@ -16,7 +16,7 @@ namespace kindred {
 namespace {
 
 /// Numbers are taken, too. Null where it is no text. Of one that is too long as much as shows it.
-const char* read_text(lua_State* lua, int index, std::string* text) {
+const char* read_lua_text(lua_State* lua, int index, std::string* text) {
   size_t size = 0;
   const char* bytes = lua_tolstring(lua, index, &size);
   if (bytes != nullptr) {
@@ -33,7 +33,7 @@ bool read_flags(lua_State* lua, ScriptFlags* flags, std::string* name) {
       lua_pop(lua, 1);
       return true;
     }
-    const char* text = read_text(lua, -1, name);
+    const char* text = read_lua_text(lua, -1, name);
     lua_pop(lua, 1);
     if (text == nullptr) {
       return false;
@@ -64,12 +64,12 @@ const char* read_field(lua_State* lua, NamedArguments* arguments) {
   const std::string_view key = lua_tostring(lua, -2);
   if (equals_ignoring_case(key, "function_name")) {
     arguments->have_name = true;
-    return read_text(lua, -1, &function->name) != nullptr
+    return read_lua_text(lua, -1, &function->name) != nullptr
                ? nullptr
                : "function_name argument given to redis.register_function must be a string";
   }
   if (equals_ignoring_case(key, "description")) {
-    return read_text(lua, -1, &function->description.emplace()) != nullptr
+    return read_lua_text(lua, -1, &function->description.emplace()) != nullptr
                ? nullptr
                : "description argument given to redis.register_function must be a string";
   }
@@ -112,7 +112,7 @@ const char* read_named(lua_State* lua, NamedArguments arguments) {
 
 /// register_function(name, callback).
 const char* read_positional(lua_State* lua, LibraryFunction* function) {
-  if (read_text(lua, 1, &function->name) == nullptr) {
+  if (read_lua_text(lua, 1, &function->name) == nullptr) {
     return "first argument to redis.register_function must be a string";
   }
   return lua_isfunction(lua, 2) ? nullptr

@@ -148,7 +148,7 @@ int unpack_table(lua_State* lua) {
 
 /// The library takes the number of digits modulo 2^32, and writes before its buffer where that is
 /// the lowest integer.
-int to_hex(lua_State* lua) {
+int bits_to_hex(lua_State* lua) {
   if (lua_isnumber(lua, 2) != 0) {
     constexpr lua_Number kRange = 4294967296.0;
     const lua_Number digits = std::remainder(std::nearbyint(lua_tonumber(lua, 2)), kRange);
@@ -333,7 +333,7 @@ void Sandbox::guard_functions(lua_State* lua) {
   lua_pop(lua, 1);
 
   lua_getfield(lua, -1, "bit");
-  wrap(lua, "tohex", to_hex);
+  wrap(lua, "tohex", bits_to_hex);
   lua_pop(lua, 1);
 
   lua_getfield(lua, -1, "math");

@@ -19,7 +19,7 @@ constexpr size_t kShaDigits = 40;
 /// below a later flush by a slower clock.
 constexpr uint64_t kLoadedAgainBackMs = 1000;
 
-size_t bytes_of(const Script& script) {
+size_t script_bytes_of(const Script& script) {
   return sizeof(Script) + script.sha.size() + script.body.size();
 }
 
@@ -89,7 +89,7 @@ size_t ScriptStore::room_bytes() {
   const Kept all = kept();
   size_t taken = sizeof(Script) + kShaDigits - 1;
   for (const Stamped& one : all.scripts) {
-    taken += bytes_of(*one.script);
+    taken += script_bytes_of(*one.script);
   }
   return all.scripts.size() < kScriptsMax && taken < kBytesMax ? kBytesMax - taken : 0;
 }
@@ -117,7 +117,7 @@ bool ScriptStore::hear(Stamped told) {
 
 bool ScriptStore::put(Known script, uint64_t stamp_ms) {
   const std::string_view sha = script->sha;
-  const size_t size = bytes_of(*script);
+  const size_t size = script_bytes_of(*script);
   const auto [place, is_new] = entries_.try_emplace(sha);
   Entry& entry = place->second;
   if (is_new) {
@@ -149,7 +149,7 @@ void ScriptStore::forget_unused() {
   while ((bytes_ > kBytesMax || entries_.size() > kScriptsMax) && uses_.size() > 1) {
     const auto unused = entries_.find(uses_.back());
     uses_.pop_back();
-    bytes_ -= bytes_of(*unused->second.script);
+    bytes_ -= script_bytes_of(*unused->second.script);
     entries_.erase(unused);
   }
 }
@@ -174,7 +174,7 @@ void ScriptStore::flush_up_to(uint64_t stamp_ms) {
   std::erase_if(entries_, [stamp_ms](const auto& one) { return one.second.stamp_ms <= stamp_ms; });
   bytes_ = 0;
   for (const auto& [sha, entry] : entries_) {
-    bytes_ += bytes_of(*entry.script);
+    bytes_ += script_bytes_of(*entry.script);
   }
 }
 

@@ -144,7 +144,7 @@ uint64_t read_number(std::string_view bytes, bool is_big_endian) {
 }
 
 /// As C converts on x86, where what doesn't fit has no meaning.
-uint64_t bits_of(lua_Number number) {
+uint64_t integer_bits_of(lua_Number number) {
   constexpr lua_Number kSignedEnd = 9223372036854775808.0;
   if (number >= kSignedEnd && number < 2 * kSignedEnd) {
     return static_cast<uint64_t>(number);
@@ -167,7 +167,7 @@ int struct_pack(lua_State* lua) {
     written += item.padding + item.size;
     const bool is_big = format.is_big_endian();
     if (item.is_integer()) {
-      add_number(&out, bits_of(luaL_checknumber(lua, argument++)), item.size, is_big);
+      add_number(&out, integer_bits_of(luaL_checknumber(lua, argument++)), item.size, is_big);
     } else if (item.option == 'x') {
       luaL_addchar(&out, '\0');
     } else if (item.option == 'f') {
@@ -227,7 +227,7 @@ int struct_unpack(lua_State* lua) {
         if (results == 0 || lua_isnumber(lua, -1) == 0) {
           luaL_error(lua, "format 'c0' needs a previous size");
         }
-        size = static_cast<size_t>(bits_of(lua_tonumber(lua, -1)));
+        size = static_cast<size_t>(integer_bits_of(lua_tonumber(lua, -1)));
         lua_pop(lua, 1);
         --results;
         luaL_argcheck(lua, size <= length && position <= length - size, 2, "data string too short");

@@ -15,7 +15,7 @@ namespace {
 constexpr uint64_t kBackupUsMax = 600'000'000;
 constexpr uint64_t kBackupCheckMs = 100;
 
-std::string place_of(const NodeDirectory& directory, const std::string& name) {
+std::string backup_place_of(const NodeDirectory& directory, const std::string& name) {
   return std::filesystem::absolute(directory.path_of(kBackupsDirectory)).string() + "/" + name;
 }
 
@@ -46,7 +46,7 @@ void Node::backup(Asker asker, const BackupRequest& request) {
     }
   }
   make_backup(request.name, [this, id, name = request.name](const std::string& error) {
-    add_backup(id, self_, error, place_of(*directory_, name));
+    add_backup(id, self_, error, backup_place_of(*directory_, name));
   });
   for (const NodeId member : unable) {
     add_backup(id, member, is_in_reach(member) ? "its version knows no backups" : "it is down", "");
@@ -95,7 +95,7 @@ void Node::end_late_backups(uint64_t now_us) {
 
 void Node::answer_backup(const LinkHello& from, const MakeBackup& asked) {
   make_backup(asked.name, [this, asked, address = from.peer_address](const std::string& error) {
-    BackupReply reply{asked.id, error, place_of(*directory_, asked.name)};
+    BackupReply reply{asked.id, error, backup_place_of(*directory_, asked.name)};
     std::string frame;
     encode_frame(FrameKind::kControl, origin(), encode_control(reply), &frame);
     links_->send(address, frame);
@@ -115,7 +115,7 @@ void Node::make_backup(const std::string& name, const BackupDone& done) {
   // A name that is told by a peer becomes a path here.
   const bool is_name = !name.empty() && name.front() != '.' && name.find('/') == std::string::npos;
   const std::string error = is_name ? why_no_checkpoint() : "no name for a backup";
-  return error.empty() ? make_checkpoint(place_of(*directory_, name), done) : done(error);
+  return error.empty() ? make_checkpoint(backup_place_of(*directory_, name), done) : done(error);
 }
 
 // What was acknowledged before is with the engines once every worker's writes are.

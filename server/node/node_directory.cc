@@ -15,7 +15,7 @@ namespace kindred {
 
 namespace {
 
-std::string failure(const std::string& what, const std::string& path) {
+std::string directory_failure(const std::string& what, const std::string& path) {
   return what + " '" + path + "': " + std::strerror(errno);
 }
 
@@ -30,20 +30,20 @@ std::string closed(int file, std::string error) {
 std::string sync_path(const std::string& path, int flags) {
   const int descriptor = ::open(path.c_str(), flags | O_CLOEXEC);
   if (descriptor < 0) {
-    return failure("can't sync", path);
+    return directory_failure("can't sync", path);
   }
-  return closed(descriptor, ::fsync(descriptor) == 0 ? "" : failure("can't sync", path));
+  return closed(descriptor, ::fsync(descriptor) == 0 ? "" : directory_failure("can't sync", path));
 }
 
 std::string write_content(const std::string& path, std::string_view content) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   if (file < 0) {
-    return failure("can't write", path);
+    return directory_failure("can't write", path);
   }
   while (!content.empty()) {
     const ssize_t written = ::write(file, content.data(), content.size());
     if (written < 0 && errno != EINTR) {
-      return closed(file, failure("can't write", path));
+      return closed(file, directory_failure("can't write", path));
     }
     content.remove_prefix(written > 0 ? static_cast<size_t>(written) : 0);
   }
@@ -55,7 +55,7 @@ std::string write_content(const std::string& path, std::string_view content) {
 
 std::unique_ptr<NodeDirectory> NodeDirectory::open(const std::string& path, std::string* error) {
   if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
-    *error = failure("can't make the directory", path);
+    *error = directory_failure("can't make the directory", path);
     return nullptr;
   }
   const std::string lock_path = path + "/lock";
@@ -64,13 +64,13 @@ std::unique_ptr<NodeDirectory> NodeDirectory::open(const std::string& path, std:
     lock = ::open(lock_path.c_str(), O_RDONLY | O_CLOEXEC);  // it is there where a node has lived
   }
   if (lock < 0) {
-    *error = failure("can't open", lock_path);
+    *error = directory_failure("can't open", lock_path);
     return nullptr;
   }
   if (::flock(lock, LOCK_EX | LOCK_NB) != 0) {
     *error = errno == EWOULDBLOCK
                  ? "the directory '" + path + "' is in use by another kindred-server"
-                 : failure("can't lock", lock_path);
+                 : directory_failure("can't lock", lock_path);
     ::close(lock);
     return nullptr;
   }
@@ -88,13 +88,13 @@ std::optional<std::string> NodeDirectory::read(const std::string& name, std::str
   std::ostringstream content;
   if (!stream) {
     if (errno != ENOENT) {
-      *error = failure("can't read", path_of(name));
+      *error = directory_failure("can't read", path_of(name));
     }
     return std::nullopt;
   }
   content << stream.rdbuf();
   if (stream.bad()) {
-    *error = failure("can't read", path_of(name));
+    *error = directory_failure("can't read", path_of(name));
     return std::nullopt;
   }
   return content.str();
@@ -112,7 +112,7 @@ std::string replace_file(const std::string& path, std::string_view content) {
   const std::string aside = path + ".new";
   std::string error = write_content(aside, content);
   if (error.empty() && ::rename(aside.c_str(), path.c_str()) != 0) {
-    error = failure("can't rename", aside);
+    error = directory_failure("can't rename", aside);
   }
   const size_t slash = path.rfind('/');
   const std::string folder = slash == std::string::npos ? "." : path.substr(0, slash + 1);

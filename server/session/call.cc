@@ -1,9 +1,9 @@
 #include "server/session/call.h"
 
+#include "replication/ring/invariant.h"
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 #include "replication/types/version_actions.h"
-#include "server/session/invariant.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {
@@ -62,7 +62,7 @@ void Call::note_lookup(const Outcome& outcome) {
   }
 }
 
-[[gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
+[[gnu::noinline, gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
   Operation operation;
   operation.kind = kind;
   operation.key = key(key_index);
@@ -133,7 +133,8 @@ Outcome* Call::transaction_answer(const Operation& operation) {
   return outcome != nullptr;
 }
 
-[[gnu::flatten]] void Call::submit(const Operation& operation, OutcomeRenderer render) {
+[[gnu::noinline, gnu::flatten]] void Call::submit(const Operation& operation,
+                                                  OutcomeRenderer render) {
   if (session_.transaction().is_under_way() && taken_by_transaction(operation, render)) {
     return;
   }

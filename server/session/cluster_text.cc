@@ -4,10 +4,14 @@
 
 namespace kindred {
 
-std::string node_name_hex(NodeId id) {
+std::string hex(uint64_t number) {
   char digits[17];
-  std::snprintf(digits, sizeof(digits), "%016llx", static_cast<unsigned long long>(id));
-  return std::string(24, '0') + digits;
+  std::snprintf(digits, sizeof(digits), "%016llx", static_cast<unsigned long long>(number));
+  return digits;
+}
+
+std::string node_name_hex(NodeId id) {
+  return std::string(24, '0') + hex(id);
 }
 
 std::vector<HeldRange> held_ranges(const Ring& ring,

@@ -8,6 +8,9 @@
 
 namespace kindred {
 
+/// 16 hexadecimal digits.
+[[nodiscard]] std::string hex(uint64_t number);
+
 /// 40 hexadecimal digits, as Redis names its nodes; the 64-bit id is their end.
 [[nodiscard]] std::string node_name_hex(NodeId id);
 

@@ -4,8 +4,8 @@
 #include <functional>
 #include <utility>
 
+#include "replication/ring/invariant.h"
 #include "server/lua/library_store.h"
-#include "server/session/invariant.h"
 
 namespace kindred {
 
@@ -192,7 +192,8 @@ void SessionHub::show(std::string_view line) {
 
 static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
 
-[[gnu::flatten]] void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
+[[gnu::noinline, gnu::flatten]] void SessionHub::operation_done(ClientToken token,
+                                                                Outcome&& outcome) {
   if (token >= kFirstRouterToken) [[unlikely]] {
     return router_.carrier().answered(token, std::move(outcome));
   }

@@ -3,8 +3,8 @@
 
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/glob.h"
+#include "replication/ring/invariant.h"
 #include "server/session/hub.h"
-#include "server/session/invariant.h"
 
 namespace kindred {
 

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "replication/ring/invariant.h"
 #include "server/session/hub.h"
-#include "server/session/invariant.h"
 
 namespace kindred {
 

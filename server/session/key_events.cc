@@ -11,13 +11,14 @@ namespace kindred {
 
 namespace {
 
+using What = ElementRequest::What;
+
 struct Event {
   std::string_view name;
   uint32_t event_class = event_class::kString;
 };
 
 Event of_stream(ElementRequest::What what) {
-  using What = ElementRequest::What;
   switch (what) {
     case What::kAddEntry:
       return {"xadd", event_class::kStream};
@@ -43,7 +44,6 @@ Event of_stream(ElementRequest::What what) {
 }
 
 std::string_view event_of_list(const ElementWriteHead& write) {
-  using What = ElementRequest::What;
   switch (write.what) {
     case What::kPush:
       return (write.cursor & push_flag::kAtFirst) != 0 ? "lpush" : "rpush";
@@ -63,7 +63,6 @@ std::string_view event_of_list(const ElementWriteHead& write) {
 }
 
 Event of_elements(const Operation& operation) {
-  using What = ElementRequest::What;
   const auto write = element_write_of(operation);
   if (!write) {
     return {};

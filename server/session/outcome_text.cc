@@ -7,8 +7,8 @@ namespace kindred {
 
 namespace {
 
-std::string counted(std::string_view before, unsigned needed, std::string_view between,
-                    unsigned seen) {
+std::string with_count(std::string_view before, unsigned needed, std::string_view between,
+                       unsigned seen) {
   std::string text(before);
   text += std::to_string(needed);
   text += between;
@@ -36,14 +36,14 @@ std::string_view part_name(QuorumPart part, bool is_write) {
 std::string no_quorum(const Outcome& outcome, bool is_write, uint32_t timeout_ms) {
   const std::string before = (is_write ? "NOQUORUM write " : "NOQUORUM read ") +
                              std::string(part_name(outcome.unmet, is_write)) + "=";
-  return counted(before, outcome.needed, is_write ? " acked=" : " answered=", outcome.seen) +
+  return with_count(before, outcome.needed, is_write ? " acked=" : " answered=", outcome.seen) +
          within(timeout_ms);
 }
 
 std::string no_replicas(const Outcome& outcome, bool is_write) {
   const std::string before = (is_write ? "NOREPLICAS write needs " : "NOREPLICAS read needs ") +
                              std::string(part_name(outcome.unmet, is_write)) + "=";
-  return counted(before, outcome.needed, " replicas, up=", outcome.seen);
+  return with_count(before, outcome.needed, " replicas, up=", outcome.seen);
 }
 
 }  // namespace
@@ -65,11 +65,11 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kNotWhole:
       return "TRYAGAIN the copies of the key are being filled, nothing was applied";
     case OutcomeCode::kQuorumTooLarge:
-      return counted("ERR a quorum of ", outcome.needed,
-                     " is more than the number of replicas N=", outcome.seen);
+      return with_count("ERR a quorum of ", outcome.needed,
+                        " is more than the number of replicas N=", outcome.seen);
     case OutcomeCode::kTooManySiblings:
-      return counted("ERR the key would have more than max-siblings=", outcome.needed,
-                     " siblings, nothing was applied; siblings=", outcome.seen);
+      return with_count("ERR the key would have more than max-siblings=", outcome.needed,
+                        " siblings, nothing was applied; siblings=", outcome.seen);
     case OutcomeCode::kCannotSync:
       return "ERR the storage engine cannot sync, so DW cannot be met; nothing was applied";
     case OutcomeCode::kStorageFailed:
@@ -123,7 +123,7 @@ std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
   }
   // Of the whole command it would be a lie that nothing was applied, and clients retry on it.
   const std::string before = "NOQUORUM write " + std::string(part_name(outcome.unmet, true)) + "=";
-  return counted(before, outcome.needed, " up=", outcome.seen) +
+  return with_count(before, outcome.needed, " up=", outcome.seen) +
          " for some of the keys, others may have been written";
 }
 

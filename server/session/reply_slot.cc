@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/session/invariant.h"
+#include "replication/ring/invariant.h"
 #include "server/session/task.h"
 #include "server/session/token.h"
 

@@ -20,7 +20,7 @@ void write_preference(ReplyWriter& reply, const RingView& view, NodeId id, std::
   write_text_field(reply, "role", role);
 }
 
-bool contains(std::span<const NodeId> nodes, NodeId node) {
+bool is_among(std::span<const NodeId> nodes, NodeId node) {
   return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
 }
 
@@ -104,7 +104,7 @@ void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIn
     const std::span<const NodeId> others =
         reads_old ? std::span<const NodeId>(move->new_owners) : cluster.ring.owners(partition);
     for (const NodeId node : others) {
-      if (!contains(primaries, node)) {
+      if (!is_among(primaries, node)) {
         listed.push_back({node, reads_old ? "arriving" : "departing"});
       }
     }

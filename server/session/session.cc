@@ -7,9 +7,9 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/ascii.h"
+#include "replication/ring/invariant.h"
 #include "server/session/call.h"
 #include "server/session/hub.h"
-#include "server/session/invariant.h"
 
 namespace kindred {
 
@@ -227,7 +227,7 @@ bool Session::parse_batch() {
 }
 
 /// Fills the batch anew. Returns what the parser said last; an error it says again next time.
-[[gnu::flatten]] ParseStatus Session::parse_requests() {
+[[gnu::noinline, gnu::flatten]] ParseStatus Session::parse_requests() {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
@@ -272,7 +272,7 @@ bool Session::has_room_for_answer(const CommandSpec& spec,
 }
 
 /// False: stalled, to be tried again.
-[[gnu::flatten]] bool Session::execute_next() {
+[[gnu::noinline, gnu::flatten]] bool Session::execute_next() {
   if (!has_room()) {
     return false;
   }

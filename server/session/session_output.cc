@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/ring/invariant.h"
 #include "server/session/hub.h"
-#include "server/session/invariant.h"
 #include "server/session/session.h"
 
 namespace kindred {

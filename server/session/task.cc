@@ -1,6 +1,6 @@
 #include "server/session/task.h"
 
-#include "server/session/invariant.h"
+#include "replication/ring/invariant.h"
 
 namespace kindred {
 

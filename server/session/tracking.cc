@@ -24,7 +24,7 @@ uint64_t weight_of(std::string_view key) {
   return 1 + key.size() / kBytesAWeight;
 }
 
-size_t bytes_of(const std::vector<std::string>& keys) {
+size_t tracked_bytes_of(const std::vector<std::string>& keys) {
   size_t bytes = 0;
   for (const std::string& key : keys) {
     bytes += kBytesAroundName + key.size();
@@ -301,7 +301,7 @@ void Tracking::queue(Tracker& tracker, std::vector<std::string> keys) {
   if (tracker.waiting.empty()) {
     tracker.waits_since_ms = hub_.service().mono_ms();
   }
-  tracker.waiting_bytes += bytes_of(keys);
+  tracker.waiting_bytes += tracked_bytes_of(keys);
   if (keys.empty() || tracker.waiting_bytes > kWaitingBytesMax) {
     keys.clear();
     tracker.waiting.clear();
@@ -322,7 +322,7 @@ void Tracking::tell_waiting() {
         return false;
       }
       tracker.waits_since_ms = next.since_ms;
-      tracker.waiting_bytes -= bytes_of(next.keys);
+      tracker.waiting_bytes -= tracked_bytes_of(next.keys);
       tell(tracker, std::move(next.keys));
     }
     return true;

@@ -8,7 +8,8 @@ namespace kindred {
 
 namespace {
 
-plugins::Status put(plugins::Engine& engine, const std::string& key, const std::string& value) {
+plugins::Status put_saved(plugins::Engine& engine, const std::string& key,
+                          const std::string& value) {
   plugins::WriteBatch batch;
   batch.put(key, value);
   return engine.apply(batch, plugins::Durability::kAsync);
@@ -29,12 +30,12 @@ plugins::Status save_copies(
     const auto partition = static_cast<uint16_t>(p);
     if (const std::optional<SavedCopy> copy = saved(partition); copy) {
       encode_saved_copy(mark.id, partition, *copy, &bytes);
-      status = put(engine, saved_copy_key(partition), bytes);
+      status = put_saved(engine, saved_copy_key(partition), bytes);
     }
   }
   if (status.ok()) {
     encode_save_mark(mark, &bytes);
-    status = put(engine, save_mark_key(), bytes);
+    status = put_saved(engine, save_mark_key(), bytes);
   }
   return status;
 }

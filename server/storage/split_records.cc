@@ -146,8 +146,9 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
   return status;
 }
 
-[[gnu::flatten]] Status SplitRecords::put(std::string_view key, std::string_view value,
-                                          plugins::Durability durability) {
+[[gnu::noinline, gnu::flatten]] Status SplitRecords::put(std::string_view key,
+                                                         std::string_view value,
+                                                         plugins::Durability durability) {
   if (split_count() == 0 && !has_garbage() && !is_in_parts(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }

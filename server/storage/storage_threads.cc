@@ -16,7 +16,7 @@ namespace {
 /// Above all kinds of stored keys but those put aside; never left there.
 constexpr std::string_view kProbeKey = "\x7d probe";
 constexpr size_t kProbeBytes = 64 << 10;
-constexpr size_t kRetainedBytes = 1 << 20;  // of a batch's memory, for the next one
+constexpr size_t kRetainedBatchBytes = 1 << 20;  // of a batch's memory, for the next one
 constexpr std::chrono::milliseconds kBackoffFirst{100};
 constexpr std::chrono::milliseconds kBackoffMax{5000};
 constexpr std::chrono::milliseconds kLongRead{5};
@@ -242,7 +242,7 @@ void StorageThreads::apply(WriteGroup* group) {
   gather(*group);
   const plugins::Status status =
       batch_.empty() ? plugins::Status() : write(engine_durability(durability));
-  if (batch_.payload_bytes() > kRetainedBytes) {
+  if (batch_.payload_bytes() > kRetainedBatchBytes) {
     batch_ = plugins::WriteBatch();
   }
   std::vector<StorageResult> results(1);

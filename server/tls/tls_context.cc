@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 
-std::string failure(const std::string& what) {
+std::string tls_failure(const std::string& what) {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();
   return what + ": " + (reason != nullptr ? reason : "unknown reason");
@@ -40,11 +40,11 @@ std::string load_all(SSL_CTX* context, const TlsFiles& files) {
   SSL_CTX_set_default_passwd_cb_userdata(context, &password);
   std::string error;
   if (SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()) != 1) {
-    error = failure("tls-cert-file '" + files.certificate + "'");
+    error = tls_failure("tls-cert-file '" + files.certificate + "'");
   } else if (SSL_CTX_use_PrivateKey_file(context, files.key.c_str(), SSL_FILETYPE_PEM) != 1) {
-    error = failure("tls-key-file '" + files.key + "'");
+    error = tls_failure("tls-key-file '" + files.key + "'");
   } else if (SSL_CTX_check_private_key(context) != 1) {
-    error = failure("tls-key-file '" + files.key + "' does not fit tls-cert-file");
+    error = tls_failure("tls-key-file '" + files.key + "' does not fit tls-cert-file");
   }
   SSL_CTX_set_default_passwd_cb_userdata(context, nullptr);
   const bool has_authorities = !files.authorities.empty() || !files.authorities_folder.empty();
@@ -52,7 +52,7 @@ std::string load_all(SSL_CTX* context, const TlsFiles& files) {
       SSL_CTX_load_verify_locations(
           context, files.authorities.empty() ? nullptr : files.authorities.c_str(),
           files.authorities_folder.empty() ? nullptr : files.authorities_folder.c_str()) != 1) {
-    error = failure("tls-ca-cert-file or tls-ca-cert-dir");
+    error = tls_failure("tls-ca-cert-file or tls-ca-cert-dir");
   }
   return error;
 }
@@ -62,7 +62,7 @@ std::string load_all(SSL_CTX* context, const TlsFiles& files) {
 std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::string* error) {
   SSL_CTX* raw = SSL_CTX_new(TLS_method());
   if (raw == nullptr) {
-    *error = failure("TLS");
+    *error = tls_failure("TLS");
     return nullptr;
   }
   const std::shared_ptr<const TlsContext> context(new TlsContext(raw));

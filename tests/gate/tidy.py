@@ -34,7 +34,7 @@ def cache_dir():
 
 def configure():
     subprocess.run(["cmake", "-G", "Ninja", "-S", str(ROOT), "-B", str(BUILD), "-DCMAKE_BUILD_TYPE=Release",
-                    "-DCMAKE_UNITY_BUILD=ON", "-DKINDRED_BENCH=OFF", "-DKINDRED_INLINE_MORE=OFF", "-Wno-dev",
+                    "-DCMAKE_UNITY_BUILD=ON", "-DKINDRED_BENCH=OFF", "-Wno-dev",
                     "--log-level=WARNING"], check=True, stdout=subprocess.DEVNULL)
 
 

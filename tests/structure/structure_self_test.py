@@ -24,6 +24,8 @@ CLEAN = {
     "conf/packages.txt": "[build]\ng++\nlibgtest-dev\nlibxxhash-dev\n[test]\npython3\n",
 }
 
+OWN_WEIGHT = "namespace {\nint weight_of(int size) { return size; }\n}  // namespace\n"
+
 # (rule that must complain, the files that differ from the clean tree)
 BREACHES = [
     ("include_arrows", {"replication/ring/a.cc": '#include "protocol/peer/frame.h"\n'}),
@@ -43,6 +45,10 @@ BREACHES = [
     ("include_arrows", {"replication/ring/b.cc": '#include "ring.h"\n'}),
     ("rooms_have_floors", {"replication/quorum/a.h": '#pragma once\n#include "replication/ring/b.h"\n',
                            "replication/ring/b.h": '#pragma once\n#include "replication/quorum/a.h"\n'}),
+    ("own_functions_differ", {"server/io/CMakeLists.txt": "kindred_room(io WARM a.cc b.cc)\n",
+                              "server/io/a.cc": OWN_WEIGHT, "server/io/b.cc": OWN_WEIGHT}),
+    ("own_functions_differ", {"server/io/CMakeLists.txt": "kindred_room(io WARM a.cc)\n", "server/io/a.cc": OWN_WEIGHT,
+                              "server/io/b.h": "#pragma once\nint weight_of(long size);\n"}),
     ("rooms_are_drawn", {"docs/img/rooms.svg": "<svg/>"}),
     ("index_is_whole", {"docs/index.md": "# Index\n", "docs/design/a.md": "# A\n"}),
     ("page_links", {"docs/index.md": "[gone](gone.md)\n"}),

@@ -1,0 +1,43 @@
+"""Sources that are compiled as one (conf/rooms.cmake) see each other's functions."""
+
+import collections
+import re
+
+ROOM = re.compile(r"kindred_room\(([^)]*)\)")
+OWN = re.compile(r"^namespace \{$(.*?)^\}  // namespace$", re.MULTILINE | re.DOTALL)
+# As clang-format lays it out: a function outside classes begins its line.
+FUNCTION = re.compile(r"^(?:\[\[.*?\]\] )?(?!using|namespace|template)[A-Za-z][^\n=;({]*?[ &*](\w+)\(", re.MULTILINE)
+
+
+def parts(tree):
+    """{part: its sources}"""
+    found = collections.defaultdict(list)
+    for name in tree.named("CMakeLists.txt"):
+        heat = None
+        for word in " ".join(ROOM.findall(tree.text(name))).split():
+            if word in ("CATCHING", "HOT", "WARM", "COLD"):
+                heat = word
+            elif word.endswith(".cc"):
+                found[heat].append(name.replace("CMakeLists.txt", word))
+    return found
+
+
+def functions(text, within):
+    """{(the file's namespace, function)}"""
+    space = re.search(r"^namespace ([\w:]+)", text, re.MULTILINE)
+    return {(space and space[1], function) for function in FUNCTION.findall(within)}
+
+
+def own_functions_differ(tree):
+    """Rule: a function that a source has for itself is named like no other that the compiler may see with it.
+    Two of one name are overloads, and a call may get the wrong one without a word."""
+    public = {function: name for name in tree.named(".h") if not name.startswith(("tests/", "bench/"))
+              for function in functions(tree.text(name), tree.text(name))}
+    for sources in parts(tree).values():
+        seen = dict(public)
+        for name in sources:
+            text = tree.text(name)
+            for function in sorted(functions(text, "".join(OWN.findall(text)))):
+                other = seen.setdefault(function, name)
+                if other not in (name, name.replace(".cc", ".h")):
+                    yield f"{name}: {function[1]}() is a function of {other} too; name one of them otherwise"
