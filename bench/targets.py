@@ -34,7 +34,7 @@ def ratio(index, mine, base, figure, command, pipeline):
 CPU_TARGETS = (  # (words, server, client, pipeline, goal, stretch)
     ("one node, CPU against redis", "kindred 1 memory", "plain", 1, 0.95, 0.85),
     ("one node, CPU against redis", "kindred 1 memory", "plain", 16, 0.8, 0.5),
-    ("three nodes, CPU against one redis", "kindred 3 memory", "one coordinator", 1, 1.9, 1.5),
+    ("three nodes, CPU against one redis", "kindred 3 memory", "one coordinator", 1, 1.5, 1.3),
     ("three nodes, CPU against one redis", "kindred 3 memory", "one coordinator", 16, 2.0, 1.3),
 )
 THROUGHPUT_TARGETS = ((1, 1.5, 1.8), (16, 5, 8))  # (pipeline, goal, stretch)

@@ -1,49 +1,71 @@
 # How the server's rooms are compiled: each as a library, or all of them joined in six parts.
 # docs/design/build.md has the reasons and the times.
 
+# The machine's memory in MiB, or the container's if that is less.
+function(kindred_memory_mib result)
+  cmake_host_system_information(RESULT mib QUERY TOTAL_PHYSICAL_MEMORY)
+  if(EXISTS /sys/fs/cgroup/memory.max)
+    file(STRINGS /sys/fs/cgroup/memory.max limit REGEX "^[0-9]+$")
+    if(limit)
+      math(EXPR limit "${limit} >> 20")
+      if(limit LESS mib)
+        set(mib ${limit})
+      endif()
+    endif()
+  endif()
+  set(${result} ${mib} PARENT_SCOPE)
+endfunction()
+
+function(kindred_optimise_parts)
+  # GCC takes what lies behind ten branches for rare, and compiles it for size: most of a flat function.
+  set(hot -fomit-frame-pointer --param=hot-bb-frequency-fraction=1000000000)
+  target_compile_options(kindred_catching PRIVATE ${hot})
+  target_compile_options(kindred_hot PRIVATE -fno-exceptions ${hot})
+  target_compile_options(kindred_warm PRIVATE -fno-exceptions)
+  target_compile_options(kindred_cold PRIVATE -fno-exceptions -O1)
+  if(KINDRED_BUILD_MEMORY_MIB GREATER 7000)
+    foreach(part ${KINDRED_PARTS})  # the compiler collects its garbage less often
+      target_compile_options(${part} PRIVATE --param=ggc-min-heapsize=1400000)
+    endforeach()
+  endif()
+endfunction()
+
+# Two queues that take about as long, so that two cores end together. A part takes up to 2.4 GB.
+function(kindred_queue_parts)
+  cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+  set(at_once 1)
+  if(cores GREATER 2 AND KINDRED_BUILD_MEMORY_MIB GREATER 15000)
+    set(at_once 3)
+  endif()
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS first=${at_once} second=${at_once})
+  set_target_properties(kindred_catching kindred_warm PROPERTIES JOB_POOL_COMPILE first)
+  set_target_properties(kindred_hot kindred_cold PROPERTIES JOB_POOL_COMPILE second)
+endfunction()
+
 if(KINDRED_JOIN_ROOMS)
-  # Hot first: of the copies of an inline function the linker keeps the first.
+  kindred_memory_mib(memory_mib)
+  set(KINDRED_BUILD_MEMORY_MIB ${memory_mib} CACHE STRING "What the build may count on; with less it is slower")
+  # In this order: of the copies of an inline function the linker keeps the first.
   set(KINDRED_PARTS kindred_catching kindred_hot kindred_warm kindred_cold)
   foreach(part ${KINDRED_PARTS})
     add_library(${part} OBJECT)
     target_include_directories(${part} PRIVATE ${PROJECT_SOURCE_DIR})
     set_target_properties(${part} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
   endforeach()
-  # Two queues that take about as long, so that two cores end together. A part takes up to 2 GiB.
-  cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
-  cmake_host_system_information(RESULT KINDRED_MEMORY_MIB QUERY TOTAL_PHYSICAL_MEMORY)
-  set(depth 1)
-  if(cores GREATER 2 AND KINDRED_MEMORY_MIB GREATER 12000)
-    set(depth 3)
-  endif()
-  set_property(GLOBAL APPEND PROPERTY JOB_POOLS first=${depth} second=${depth})
-  set_target_properties(kindred_catching kindred_warm PROPERTIES JOB_POOL_COMPILE first)
-  set_target_properties(kindred_hot kindred_cold PROPERTIES JOB_POOL_COMPILE second)
-
   add_library(kindred_rooms STATIC)
   target_link_libraries(kindred_rooms PRIVATE ${KINDRED_PARTS})
   target_include_directories(kindred_rooms INTERFACE ${PROJECT_SOURCE_DIR})
-
+  kindred_queue_parts()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release")
-    # A request goes through some hundred small functions, and calling one costs as much as what many of them do.
-    # So more of them are inlined. Loops are short, and not worth vectors.
-    set(hot_options -fomit-frame-pointer
-      # Else GCC takes what lies behind ten branches for rare, and compiles it for size: most of a flat function.
-      --param=hot-bb-frequency-fraction=1000000000)
-    foreach(part ${KINDRED_PARTS})
-      target_compile_options(${part} PRIVATE --param=ggc-min-heapsize=1400000)
-    endforeach()
-    target_compile_options(kindred_catching PRIVATE ${hot_options})
-    target_compile_options(kindred_hot PRIVATE ${hot_options} -fno-exceptions)
-    target_compile_options(kindred_warm PRIVATE -fno-exceptions)
-    target_compile_options(kindred_cold PRIVATE -O1 -fno-exceptions)
+    kindred_optimise_parts()
   endif()
 endif()
 
-# kindred_room(NAME [HOT sources] [WARM sources] [COLD sources] DEPENDS targets): a room of the server.
-#   HOT   what a plain GET or SET passes
-#   WARM  what other requests for keys pass; take this when in doubt
-#   COLD  start and stop, membership, administration
+# kindred_room(NAME [HOT|WARM|COLD|CATCHING sources]... DEPENDS targets): a room of the server.
+#   HOT       what a plain GET or SET passes
+#   WARM      what other common requests pass; take this when in doubt
+#   COLD      start and stop, membership, repair, administration, and thin layers over libraries
+#   CATCHING  what throws or catches, or includes a header that does; the others have no exceptions
 # Sources are joined, so the names that one has for itself must differ from those of the others.
 function(kindred_room name)
   cmake_parse_arguments(ARG "" "" "CATCHING;HOT;WARM;COLD;DEPENDS" ${ARGN})
@@ -62,9 +84,11 @@ function(kindred_room name)
   target_link_libraries(${name} INTERFACE kindred_rooms ${ARG_DEPENDS})
   set(libraries ${ARG_DEPENDS})
   list(FILTER libraries EXCLUDE REGEX "^kindred_")
-  set(half store)
-  if(CMAKE_CURRENT_SOURCE_DIR MATCHES "/server/[^/]+$")
-    set(half server)
+  set(share store)
+  if(KINDRED_BUILD_MEMORY_MIB LESS 5000)
+    set(share ${name})
+  elseif(CMAKE_CURRENT_SOURCE_DIR MATCHES "/server/[^/]+$")
+    set(share server)
   endif()
   foreach(heat CATCHING HOT WARM COLD)
     if(ARG_${heat})
@@ -73,7 +97,7 @@ function(kindred_room name)
       target_link_libraries(${part} PRIVATE ${libraries})
       set(group all)
       if(heat MATCHES "WARM|COLD")
-        set(group ${half})
+        set(group ${share})
       endif()
       set_source_files_properties(${ARG_${heat}} TARGET_DIRECTORY ${part} PROPERTIES UNITY_GROUP ${group})
     endif()

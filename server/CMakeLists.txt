@@ -10,7 +10,7 @@ target_link_libraries(kindred-server PRIVATE ${KINDRED_PARTS}
   kindred_buffer kindred_config kindred_io kindred_large_values kindred_lmdb kindred_log kindred_memory kindred_plugin_api kindred_redis
   kindred_resolvers kindred_rocksdb kindred_server_node)
 if(NOT KINDRED_SANITIZE)  # sanitizers have an allocator of their own
-  target_sources(kindred-server PRIVATE large_allocations.cc)
+  target_sources(kindred-server PRIVATE allocations.cc)
   target_link_options(kindred-server PRIVATE -Wl,--wrap=free)
 endif()
 target_compile_definitions(kindred-server PRIVATE KINDRED_VERSION="${PROJECT_VERSION}")

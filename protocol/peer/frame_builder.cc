@@ -27,7 +27,7 @@ FrameBuilder& FrameBuilder::operator=(FrameBuilder&& other) noexcept {
   return *this;
 }
 
-[[gnu::noinline, gnu::flatten]] bool FrameBuilder::append(const Message& message) {
+[[gnu::flatten]] bool FrameBuilder::append(const Message& message) {
   if (is_finished_) {
     clear();
   }

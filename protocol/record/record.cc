@@ -55,9 +55,8 @@ void encode_record(const KeyRef& key, const State& state, std::string* out) {
   out->resize(encode_record_in(key, state, out).size());
 }
 
-[[gnu::noinline, gnu::flatten]] std::string_view encode_record_in(const KeyRef& key,
-                                                                  const State& state,
-                                                                  std::string* room) {
+[[gnu::flatten]] std::string_view encode_record_in(const KeyRef& key, const State& state,
+                                                   std::string* room) {
   if (state.never_written()) {
     return {};
   }
@@ -132,8 +131,7 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   return Value::shared(block, made);
 }
 
-[[gnu::noinline, gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record,
-                                                   State* state) {
+[[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {
   if (record.empty()) {
     state->clear();
     return true;

@@ -195,7 +195,7 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
          (!authenticated_ && bytes > kUnauthenticatedRequestBytes);
 }
 
-[[gnu::noinline, gnu::flatten]] ParseStatus RequestParser::next(Request& request) {
+[[gnu::flatten]] ParseStatus RequestParser::next(Request& request) {
   if (failure_ != ParseStatus::kRequest) [[unlikely]] {
     return failure_;
   }

@@ -208,7 +208,7 @@ bool includes(const State& held, const State& incoming) {
          (incoming.never_written() || includes_versions(held, incoming));
 }
 
-[[gnu::noinline, gnu::flatten]] Digest digest(const State& state) {
+[[gnu::flatten]] Digest digest(const State& state) {
   if (state.siblings.size() == 1 && state.context.dots().empty()) [[likely]] {
     const Dot& dot = state.siblings.front().dot;  // the same, with two loops less
     return absorb(digest_of_head(state.context, state.floor), dot.actor, dot.stamp);

@@ -118,8 +118,7 @@ Stamp ClientContext::highest_stamp() const {
   drop_registers_under_floor(state);
 }
 
-[[gnu::noinline, gnu::flatten]] void apply_register(State& state, const Dot& dot,
-                                                    const NewVersion* version) {
+[[gnu::flatten]] void apply_register(State& state, const Dot& dot, const NewVersion* version) {
   if (!KINDRED_BUG(set_covers_nothing)) {
     state.siblings.clear();
   }

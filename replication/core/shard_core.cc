@@ -464,8 +464,8 @@ Stamp ShardCore::stamp_floor(uint16_t partition) const {
              : std::max({cluster_->flush_stamp, mark.round, mark.clean, mark.bar, mark.begins});
 }
 
-[[gnu::noinline, gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition,
-                                                       const State& state, Stamp above) {
+[[gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state,
+                                        Stamp above) {
   return clock.next(now.cluster_ms,
                     std::max({above, state.highest_stamp(), stamp_floor(partition)}));
 }

@@ -58,8 +58,8 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return first_unmet(rule, {in_reach, in_reach, primaries, 0});
 }
 
-[[gnu::noinline, gnu::flatten]] Verdict judge(const AckSet& acks, const QuorumRule& rule,
-                                              Outstanding outstanding) {
+[[gnu::flatten]] Verdict judge(const AckSet& acks, const QuorumRule& rule,
+                               Outstanding outstanding) {
   const Counted counted = count(acks, rule);
   auto missing = [](size_t have, size_t need) { return have < need ? need - have : 0; };
   const size_t copies_missing = missing(counted.copies, rule.needed);

@@ -1,3 +1,4 @@
 kindred_room(kindred_ring
-  WARM flow.cc ring.cc slot.cc walk.cc
+  HOT slot.cc
+  WARM flow.cc ring.cc walk.cc
   COLD claim.cc share.cc tokens.cc)

@@ -1,4 +1,5 @@
 #include "server/io/loop.h"
+#include "server/io/block_cache.h"
 
 #include <uv.h>
 
@@ -57,6 +58,7 @@ Loop::~Loop() {
 }
 
 void Loop::run() {
+  BlockCache blocks;
   uv_run(loop_.get(), UV_RUN_DEFAULT);
 }
 

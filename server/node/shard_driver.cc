@@ -204,7 +204,7 @@ void ShardDriver::quarantine(const KeyRef& key) {
   store_.quarantine(key);
 }
 
-[[gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
+[[gnu::noinline, gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
   }

@@ -62,7 +62,7 @@ void Call::note_lookup(const Outcome& outcome) {
   }
 }
 
-[[gnu::noinline, gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
+[[gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
   Operation operation;
   operation.kind = kind;
   operation.key = key(key_index);
@@ -133,8 +133,7 @@ Outcome* Call::transaction_answer(const Operation& operation) {
   return outcome != nullptr;
 }
 
-[[gnu::noinline, gnu::flatten]] void Call::submit(const Operation& operation,
-                                                  OutcomeRenderer render) {
+[[gnu::flatten]] void Call::submit(const Operation& operation, OutcomeRenderer render) {
   if (session_.transaction().is_under_way() && taken_by_transaction(operation, render)) {
     return;
   }

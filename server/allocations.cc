@@ -1,5 +1,6 @@
-// Giving 100 MB back to the system takes 10 ms, in which a worker would serve nobody. So a thread
-// of its own does that.
+// The server's `new` and `delete`. Small blocks go through the thread's BlockCache. Giving 100 MB
+// back to the system takes 10 ms, in which a worker would serve nobody. So a thread of its own does
+// that.
 //
 // Linked into the server alone, with --wrap=free for what its own code frees without delete.
 
@@ -14,6 +15,7 @@
 #include <new>
 #include <thread>
 
+#include "server/io/block_cache.h"
 #include "server/node/background_thread.h"
 
 extern "C" void __real_free(void* memory);  // NOLINT(bugprone-reserved-identifier): the linker's
@@ -61,6 +63,11 @@ void __wrap_free(void* memory) {
 }
 
 void* operator new(size_t size) {
+  if (auto* cache = kindred::BlockCache::of_thread()) {
+    if (void* memory = cache->take(size)) {
+      return memory;
+    }
+  }
   while (true) {
     if (void* memory = std::malloc(size != 0 ? size : 1)) {
       return memory;
@@ -74,9 +81,13 @@ void* operator new(size_t size) {
 }
 
 void operator delete(void* memory) noexcept {
-  __wrap_free(memory);
+  const size_t bytes = malloc_usable_size(memory);
+  if (auto* cache = kindred::BlockCache::of_thread();
+      cache == nullptr || !cache->keep(memory, bytes)) {
+    bytes < kLargeBytes ? __real_free(memory) : free_aside(memory);
+  }
 }
 
-void operator delete(void* memory, size_t size) noexcept {
-  size < kLargeBytes ? __real_free(memory) : free_aside(memory);
+void operator delete(void* memory, size_t /*size*/) noexcept {
+  operator delete(memory);
 }
