@@ -22,13 +22,17 @@ RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP
           ("INCR, 1 key", "SET", 1.0), ("INCR, 100000 keys", "SET", 0.7)]
 SCRIPTS_A_SECOND = 1000
 P99_GROWTH_MAX = 1.5
-P99_SECONDS = 3
+P99_SECONDS = 1
 NODES = 3
 # The other clients: their name, and the options of their load generators. The first one's p99 counts.
 OTHERS = {"SET": ["--command set"],
           "GET among SETs": ["--command get --connections 40", "--command set --connections 10"],
           "GET": ["--command get"],
           "10,000 GETs/s": ["--command get --rate 10000"]}
+
+
+def stay_quiet(_port):
+    return 0
 
 
 def send_scripts(port):
@@ -54,16 +58,20 @@ def sync_a_file(_port):
 
 
 def p99_growth(port, others):
-    """By how much scripts raise the p99 of other clients at the same node, and their rate; then the same of syncs."""
+    """Three times: by how much scripts raise the p99 of others at the same node, and their rate; the same of syncs."""
     with concurrent.futures.ThreadPoolExecutor(len(others) + 1) as pool:
         def p99_us():
             results = pool.map(lambda options: loadgen([port], *options.split(), "--seconds", P99_SECONDS), others)
             return list(results)[0]["p99_us"]
 
-        quiet, figures = p99_us(), []
-        for load in (send_scripts, sync_a_file):
-            running = pool.submit(load, port)
-            figures += [p99_us() / quiet, running.result()]
+        # Each has each place once: a write buffer is flushed every few seconds, whatever runs beside.
+        loads, figures = [stay_quiet, send_scripts, sync_a_file], []
+        for first in range(len(loads)):
+            p99, rate = {}, {}
+            for load in loads[first:] + loads[:first]:
+                running = pool.submit(load, port)
+                p99[load], rate[load] = p99_us(), running.result()
+            figures.append([figure for load in loads[1:] for figure in (p99[load] / p99[stay_quiet], rate[load])])
     return figures
 
 
@@ -99,7 +107,7 @@ def main():
         print(f"{name:20}{statistics.median(run[name] for run in runs):8,.0f} a second, {ratio:5.2f} x {beside}"
               + ("" if ratio >= goal else f"   below {goal:.2f}"))
     for name in (f"p99 of {others}" for others in OTHERS):
-        growth, rate, by_syncs, syncs = map(statistics.median, zip(*(run[name] for run in runs)))
+        growth, rate, by_syncs, syncs = map(statistics.median, zip(*(row for run in runs for row in run[name])))
         print(f"{name:21}{growth:7.2f} x beside {rate:,.0f} scripts a second,"
               f"{by_syncs:6.2f} x beside {syncs:,.0f} syncs of another process"
               + ("" if growth <= P99_GROWTH_MAX else f"   above {P99_GROWTH_MAX}"))

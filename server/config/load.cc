@@ -72,7 +72,7 @@ std::string apply_flags(const Flags& flags, Config* config) {
   return "";
 }
 
-std::string resolve_path(std::string* host, std::string_view directive) {
+std::string make_numeric(std::string* host, std::string_view directive) {
   const std::string numeric = resolve_host(*host);
   if (numeric.empty()) {
     return "directive '" + std::string(directive) + "': no address is known for '" + *host + "'";
@@ -84,7 +84,7 @@ std::string resolve_path(std::string* host, std::string_view directive) {
 // What single directives can't see.
 std::string check_across_directives(Config* config) {
   for (std::string& host : config->bind) {
-    std::string error = resolve_path(&host, "bind");
+    std::string error = make_numeric(&host, "bind");
     if (!error.empty()) {
       return error;
     }
@@ -121,13 +121,13 @@ std::string check_across_directives(Config* config) {
            "': others can't dial that";
   }
   if (!config->announce_host.empty()) {
-    std::string error = resolve_path(&config->announce_host, "announce-host");
+    std::string error = make_numeric(&config->announce_host, "announce-host");
     if (!error.empty()) {
       return error;
     }
   }
   for (SeedAddress& seed : config->seeds) {
-    std::string error = resolve_path(&seed.host, "seed");
+    std::string error = make_numeric(&seed.host, "seed");
     if (!error.empty()) {
       return error;
     }

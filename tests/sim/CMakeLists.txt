@@ -8,8 +8,7 @@ kindred_library(kindred_sim
           contest_locks.cc contest_plan.cc contest_queues.cc contest_transfers.cc contest_visitors.cc ending.cc faults.cc membership_judge.cc
           network.cc node.cc node_membership.cc node_requests.cc operator.cc oracle.cc oracle_final.cc
           oracle_reads.cc plan.cc queue_judge.cc routing.cc shard_host.cc shard_knowledge.cc
-          ${PROJECT_SOURCE_DIR}/server/node/boot.cc  # which copies start whole
-  DEPENDS kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
+  DEPENDS kindred_boot kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
     kindred_record kindred_resolvers kindred_routing)
 add_executable(kindred-sim main.cc progress.cc)
 target_link_libraries(kindred-sim PRIVATE kindred_sim)

@@ -32,11 +32,11 @@ struct Setup {
   uint8_t stride = 1;
 };
 
-struct Outcome {
+struct Parsed {
   std::vector<std::string> args;  // of all requests, an empty mark between them
   ParseStatus status = ParseStatus::kNeedMore;
   std::string error;
-  bool operator==(const Outcome&) const = default;
+  bool operator==(const Parsed&) const = default;
 };
 
 void check_memory(const RequestParser& parser, size_t live_before, size_t args_seen) {
@@ -46,10 +46,10 @@ void check_memory(const RequestParser& parser, size_t live_before, size_t args_s
   check(parser.capacity_bytes() <= 2 * live_before + room + views, "memory is bounded");
 }
 
-Outcome run(std::string_view bytes, const Setup& setup, size_t stride) {
+Parsed run(std::string_view bytes, const Setup& setup, size_t stride) {
   RequestParser parser(setup.limits);
   parser.set_authenticated(setup.authenticated);
-  Outcome outcome;
+  Parsed outcome;
   size_t peak = 0;
   const size_t all_bytes = bytes.size();
   while (!bytes.empty() && outcome.status == ParseStatus::kNeedMore) {
@@ -108,7 +108,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   const size_t stride = size_t{data[1]} + 1;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 2, size - 2);
-  const Outcome whole = run(bytes, setup, bytes.size());
+  const Parsed whole = run(bytes, setup, bytes.size());
   check(whole == run(bytes, setup, 1), "requests do not depend on cuts (single bytes)");
   check(whole == run(bytes, setup, stride), "requests do not depend on cuts (strides)");
   check_replies(bytes, stride);

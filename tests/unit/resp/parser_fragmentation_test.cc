@@ -37,8 +37,8 @@ std::vector<std::string> pipelines() {
   };
 }
 
-Outcome parse_with(std::string_view bytes, const std::vector<size_t>& cuts,
-                   const RequestLimits& limits, bool authenticated = true) {
+Parsed parse_with(std::string_view bytes, const std::vector<size_t>& cuts,
+                  const RequestLimits& limits, bool authenticated = true) {
   RequestParser parser(limits);
   parser.set_authenticated(authenticated);
   return parse_cut(parser, bytes, cuts);
@@ -55,7 +55,7 @@ std::vector<size_t> every_byte(size_t size) {
 TEST(RequestParserFragmentation, EveryPairOfCuts) {
   const RequestLimits limits;
   for (const std::string& bytes : pipelines()) {
-    const Outcome whole = parse_with(bytes, {}, limits);
+    const Parsed whole = parse_with(bytes, {}, limits);
     EXPECT_EQ(parse_with(bytes, every_byte(bytes.size()), limits), whole);
     const size_t step = bytes.size() > 200 ? 7 : 1;
     for (size_t first = 0; first < bytes.size(); ++first) {
@@ -77,7 +77,7 @@ TEST(RequestParserFragmentation, RandomCutsOfLongRequests) {
   }
   bytes += "ECHO " + std::string(60000, 'i') + "\r\n";
   const RequestLimits limits;
-  const Outcome whole = parse_with(bytes, {}, limits);
+  const Parsed whole = parse_with(bytes, {}, limits);
   ASSERT_EQ(whole.requests.size(), 6U);
   for (int round = 0; round < 200; ++round) {
     std::vector<size_t> cuts(random() % 200);
@@ -96,7 +96,7 @@ TEST(RequestParserFragmentation, LimitsDoNotDependOnCuts) {
     limits.query_buffer_limit = limit;
     for (const std::string& bytes : pipelines()) {
       for (const bool authenticated : {true, false}) {
-        const Outcome whole = parse_with(bytes, {}, limits, authenticated);
+        const Parsed whole = parse_with(bytes, {}, limits, authenticated);
         ASSERT_EQ(parse_with(bytes, every_byte(bytes.size()), limits, authenticated), whole)
             << bytes << " limit " << limit;
         for (size_t cut = 1; cut < bytes.size(); ++cut) {

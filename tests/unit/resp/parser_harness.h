@@ -11,12 +11,12 @@
 namespace kindred {
 
 // All that came out of a parser, in order.
-struct Outcome {
+struct Parsed {
   std::vector<std::vector<std::string>> requests;
   ParseStatus status = ParseStatus::kNeedMore;
   std::string error;
 
-  bool operator==(const Outcome&) const = default;
+  bool operator==(const Parsed&) const = default;
 };
 
 inline void receive(RequestParser& parser, std::string_view bytes) {
@@ -29,7 +29,7 @@ inline void receive(RequestParser& parser, std::string_view bytes) {
   }
 }
 
-inline void drain(RequestParser& parser, Outcome& outcome) {
+inline void drain(RequestParser& parser, Parsed& outcome) {
   Request request;
   while ((outcome.status = parser.next(request)) == ParseStatus::kRequest) {
     outcome.requests.emplace_back(request.args.begin(), request.args.end());
@@ -38,9 +38,9 @@ inline void drain(RequestParser& parser, Outcome& outcome) {
 }
 
 // Feeds `bytes` in pieces that end at the given offsets (ascending), and at the end.
-inline Outcome parse_cut(RequestParser& parser, std::string_view bytes,
-                         const std::vector<size_t>& cuts) {
-  Outcome outcome;
+inline Parsed parse_cut(RequestParser& parser, std::string_view bytes,
+                        const std::vector<size_t>& cuts) {
+  Parsed outcome;
   size_t start = 0;
   const auto feed = [&](size_t end) {
     if (end > start) {
@@ -56,8 +56,8 @@ inline Outcome parse_cut(RequestParser& parser, std::string_view bytes,
   return outcome;
 }
 
-inline Outcome parse(std::string_view bytes, const RequestLimits& limits = {},
-                     bool authenticated = true) {
+inline Parsed parse(std::string_view bytes, const RequestLimits& limits = {},
+                    bool authenticated = true) {
   RequestParser parser(limits);
   parser.set_authenticated(authenticated);
   return parse_cut(parser, bytes, {});

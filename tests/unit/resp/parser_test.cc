@@ -28,19 +28,19 @@ std::string multibulk(const std::vector<std::string>& args) {
 // Expects that `bytes` are refused with that protocol error.
 void expect_error(std::string_view bytes, std::string_view text, const RequestLimits& limits = {},
                   bool authenticated = true) {
-  const Outcome outcome = parse(bytes, limits, authenticated);
+  const Parsed outcome = parse(bytes, limits, authenticated);
   EXPECT_EQ(outcome.status, ParseStatus::kError);
   EXPECT_EQ(outcome.error, "ERR Protocol error: " + std::string(text));
 }
 
 void expect_waiting(std::string_view bytes) {
-  const Outcome outcome = parse(bytes);
+  const Parsed outcome = parse(bytes);
   EXPECT_EQ(outcome.status, ParseStatus::kNeedMore);
   EXPECT_THAT(outcome.requests, IsEmpty());
 }
 
 TEST(RequestParser, ReadsAPipelineOutOfOneRead) {
-  const Outcome outcome =
+  const Parsed outcome =
       parse(multibulk({"SET", "key", "value"}) + "PING\r\n" + multibulk({"GET", "key"}));
   EXPECT_EQ(outcome.status, ParseStatus::kNeedMore);
   EXPECT_THAT(outcome.requests, ElementsAre(ElementsAre("SET", "key", "value"), ElementsAre("PING"),
@@ -48,7 +48,7 @@ TEST(RequestParser, ReadsAPipelineOutOfOneRead) {
 }
 
 TEST(RequestParser, TakesArgumentsOfAnyBytesAndOfNone) {
-  const Outcome outcome = parse(multibulk({"SET", "a\r\n\0*$"s, ""}));
+  const Parsed outcome = parse(multibulk({"SET", "a\r\n\0*$"s, ""}));
   EXPECT_THAT(outcome.requests, ElementsAre(ElementsAre("SET", "a\r\n\0*$"s, "")));
 }
 
@@ -70,7 +70,7 @@ TEST(RequestParser, GivesViewsOfTheReceiveBuffer) {
 }
 
 TEST(RequestParser, IgnoresEmptyRequests) {
-  const Outcome outcome = parse("\r\n\n  \r\n*0\r\n*-1\r\n*-2147483649\r\nPING\n");
+  const Parsed outcome = parse("\r\n\n  \r\n*0\r\n*-1\r\n*-2147483649\r\nPING\n");
   EXPECT_THAT(outcome.requests, ElementsAre(ElementsAre("PING")));
 }
 
@@ -101,7 +101,7 @@ TEST(RequestParser, ObeysProtoMaxBulkLenAsItChanges) {
   RequestLimits limits;
   limits.proto_max_bulk_len = 4;
   RequestParser parser(limits);
-  Outcome outcome = parse_cut(parser, multibulk({"ECHO", "1234"}), {});
+  Parsed outcome = parse_cut(parser, multibulk({"ECHO", "1234"}), {});
   EXPECT_THAT(outcome.requests, SizeIs(1));
   limits.proto_max_bulk_len = 3;
   outcome = parse_cut(parser, "*1\r\n$4\r\n", {});
@@ -136,7 +136,7 @@ TEST(RequestParser, ANulHidesTheEndOfAnInlineRequest) {
 }
 
 TEST(RequestParser, SplitsInlineRequestsAsRedisDoes) {
-  const Outcome outcome =
+  const Parsed outcome =
       parse("  SET\t\"a b\"   'c\\'d' \"\\x41\\n\\r\\t\\b\\a\\\"\\q\\xZ\" x\"y\" '\\n' \"\"\r\n");
   EXPECT_THAT(outcome.requests,
               ElementsAre(ElementsAre("SET", "a b", "c'd", "A\n\r\t\b\a\"qxZ", "xy", "\\n", "")));
@@ -176,7 +176,7 @@ TEST(RequestParser, ClosesOnRequestsOverTheQueryBufferLimit) {
   const std::string fits = multibulk({"SET", "key", std::string(70, 'v')});
   ASSERT_LE(fits.size(), 100U);
   EXPECT_THAT(parse(fits + fits + fits, limits).requests, SizeIs(3));
-  const Outcome outcome = parse(fits + multibulk({"SET", "key", std::string(80, 'v')}), limits);
+  const Parsed outcome = parse(fits + multibulk({"SET", "key", std::string(80, 'v')}), limits);
   EXPECT_THAT(outcome.requests, SizeIs(1));
   EXPECT_EQ(outcome.status, ParseStatus::kCloseSilently);
 }
@@ -185,14 +185,14 @@ TEST(RequestParser, ClosesOnHttp) {
   for (const std::string& bytes : {"POST / HTTP/1.1\r\n"s, "post x\r\n"s, "Host: example.org\r\n"s,
                                    multibulk({"Post", "x"}), multibulk({"HOST:"})}) {
     SCOPED_TRACE(bytes);
-    const Outcome outcome = parse("PING\r\n" + bytes + "PING\r\n");
+    const Parsed outcome = parse("PING\r\n" + bytes + "PING\r\n");
     EXPECT_EQ(outcome.status, ParseStatus::kCloseSilently);
     EXPECT_THAT(outcome.requests, SizeIs(1));
   }
 }
 
 TEST(RequestParser, RequestsBeforeAnErrorAreStillGiven) {
-  const Outcome outcome = parse("PING\r\n*1\r\n$4\r\nPING\r\n*x\r\nPING\r\n");
+  const Parsed outcome = parse("PING\r\n*1\r\n$4\r\nPING\r\n*x\r\nPING\r\n");
   EXPECT_THAT(outcome.requests, SizeIs(2));
   EXPECT_EQ(outcome.status, ParseStatus::kError);
 }
@@ -201,7 +201,7 @@ TEST(RequestParser, StaysFailed) {
   const RequestLimits limits;
   RequestParser parser(limits);
   EXPECT_EQ(parse_cut(parser, "*x\r\n", {}).status, ParseStatus::kError);
-  const Outcome outcome = parse_cut(parser, "PING\r\n", {});
+  const Parsed outcome = parse_cut(parser, "PING\r\n", {});
   EXPECT_EQ(outcome.status, ParseStatus::kError);
   EXPECT_THAT(outcome.requests, IsEmpty());
 }
@@ -255,7 +255,7 @@ TEST(RequestParser, LargeArgumentsComeWholeHoweverTheyAreCut) {
         RequestParser parser(limits);
         std::vector<size_t> ascending = cuts;
         std::sort(ascending.begin(), ascending.end());
-        const Outcome outcome = parse_cut(parser, request + request, ascending);
+        const Parsed outcome = parse_cut(parser, request + request, ascending);
         const bool fits = limit == request.size();
         EXPECT_EQ(outcome.status, fits ? ParseStatus::kNeedMore : ParseStatus::kCloseSilently);
         EXPECT_TRUE(outcome.requests == std::vector(fits ? 2 : 0, words)) << cut;
