@@ -137,9 +137,11 @@ void encode_stored_key(const KeyRef& key, std::string* out) {
       out->size() == kPositionBytes + 1 + key.key.size()) [[likely]] {
     // The same in a straight line: each request does it for each look into the engine.
     char* const to = out->data();
-    *to = static_cast<char>(StoredKind::kRecord);
-    store_be64(store_be16(to + 1, key.slot), key.hash);
-    to[kPositionBytes] = static_cast<char>(key.key.size());
+    // An engine reads the first eight bytes at once, and would wait for them if they came in
+    // pieces.
+    constexpr auto kKind = static_cast<uint64_t>(StoredKind::kRecord);
+    store_be32(store_be64(to, kKind << 56 | uint64_t{key.slot} << 40 | key.hash >> 24),
+               static_cast<uint32_t>(key.hash << 8 | key.key.size()));
     store_name(to + kPositionBytes + 1, key.key);
     return;
   }

@@ -46,7 +46,16 @@ void ByteBlock::grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size) {
   *block = begin_life(memory, size);
 }
 
-[[gnu::noinline]] void ByteBlock::destroy() {
+// Nobody can find a small block but through a reference, so its only holder need not count.
+[[gnu::noinline]] void ByteBlock::release() {
+  const bool is_alone =
+      size_ < kLargeValueBytes && references_.load(std::memory_order_acquire) == 1;
+  if (is_alone || references_.fetch_sub(1, std::memory_order_acq_rel) == 1) {
+    destroy();
+  }
+}
+
+void ByteBlock::destroy() {
   if (is_large()) [[unlikely]] {
     unlist();
   }

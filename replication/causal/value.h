@@ -71,16 +71,13 @@ class ByteBlock {
   bool is_large() { return size() >= kLargeValueBytes; }
   void list();
   void unlist();
+  void release();
   void destroy();
 
   friend void intrusive_ptr_add_ref(ByteBlock* block) {
     block->references_.fetch_add(1, std::memory_order_relaxed);
   }
-  friend void intrusive_ptr_release(ByteBlock* block) {
-    if (block->references_.fetch_sub(1, std::memory_order_acq_rel) == 1) {
-      block->destroy();
-    }
-  }
+  friend void intrusive_ptr_release(ByteBlock* block) { block->release(); }
 
   std::atomic<uint32_t> references_{0};
   std::atomic<uint32_t> room_{0};  // so many of the first bytes are free

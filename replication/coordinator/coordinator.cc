@@ -79,6 +79,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
 
 [[gnu::noinline, gnu::flatten]] void Coordinator::submit(const Origin& origin,
                                                          const Operation& operation, Now now) {
+  requests_.lines().prefetch(operation.key.hash, origin.connection);
   if (!core_.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }

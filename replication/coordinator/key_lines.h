@@ -20,6 +20,10 @@ class KeyLines {
     kNever,  // one behind it may have taken effect
   };
 
+  /// Brings near what enter() will look at.
+  void prefetch(uint64_t hash, ConnectionId connection) const {
+    __builtin_prefetch(&buckets_[bucket_of(hash, connection)], 1);
+  }
   /// At the end of its line. It has to leave() before it is freed.
   void enter(CoordinatedOp& op) {
     const ConnectionId connection = op.origin.connection;
@@ -68,13 +72,16 @@ class KeyLines {
  private:
   static constexpr size_t kBuckets = 2048;
 
+  static size_t bucket_of(uint64_t hash, ConnectionId connection) {
+    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // Fibonacci hashing
+    return (hash + (connection * kSpread >> 48)) % kBuckets;
+  }
   /// Where the last of the request's line is noted; null is there if it has no line. Keys with one
   /// hash share a line, which costs a wait.
   CoordinatedOp*& last_of(const CoordinatedOp& op) {
-    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // Fibonacci hashing
     const uint64_t hash = op.key.hash();
     const ConnectionId connection = op.line.connection;
-    CoordinatedOp** last = &buckets_[(hash + (connection * kSpread >> 48)) % kBuckets];
+    CoordinatedOp** last = &buckets_[bucket_of(hash, connection)];
     while (*last != nullptr &&
            ((*last)->line.connection != connection || (*last)->key.hash() != hash)) {
       last = &(*last)->line.next_line;

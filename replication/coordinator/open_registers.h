@@ -13,6 +13,10 @@ namespace kindred {
 /// several SETs of a key without waiting ends with its last (docs/design/requests.md).
 class OpenRegisters {
  public:
+  /// Brings near what add() will change.
+  [[gnu::always_inline]] void prefetch(const CoordinatedOp& op) {
+    __builtin_prefetch(&bucket_of(op), 1);
+  }
   /// It stays until remove(), or until it is freed.
   void add(CoordinatedOp& op) { bucket_of(op).push_back(op); }
 

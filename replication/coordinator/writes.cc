@@ -38,6 +38,8 @@ Writes::Writes(ShardCore& core, const Parts& parts)
 [[gnu::noinline, gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
+  core_.copies.expect_change(op.key.ref());
+  open_registers_.prefetch(op);
   if (op.kind == OpKind::kSpread || parts_.quorums.writers_are_up(op, now)) {
     load(op, operation, now);
   }

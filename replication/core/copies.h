@@ -50,7 +50,8 @@ struct RoundMark {
   Round begins = 0;  // what a hint is clean for that begins here: an owner has voted for it
 };
 
-struct Copy {
+/// What each request looks at stands first, in one line of the processor's cache.
+struct alignas(64) Copy {
   CopyState state = CopyState::kNone;
   /// Whole for the old list of a move, and on its way to be so for the new one, of which fewer have
   /// to be read.
@@ -58,17 +59,17 @@ struct Copy {
   /// Records were taken out of it, and it has not been filled since. Stored with its mark.
   bool lacks_records = false;
   ActorId actor = 0;
+  RoundMark mark;
+  Stamp told = 0;             // counts as told for each key of the partition (ToldStamps)
+  double read_p99_us = 1000;  // streaming estimate; decides when a read is hedged
   CopyCount count;
   CopyTree tree;
-  RoundMark mark;
   RoundMark saved_mark;      // as handed to the engine last
   bool knows_round = false;  // where not, an owner has to be asked before anything is taken in
   Round empties_to = 0;      // not 0: it may show what this round reaped, and is being emptied
   std::vector<std::pair<uint64_t, Digest>> reaped;  // key hash, state; by the last round; sorted
   std::optional<SweepTrack> sweep;                  // while one is to go over the copy or does
-  Stamp told = 0;               // counts as told for each key of the partition (ToldStamps)
   uint64_t pulls_until_us = 0;  // a long catch-up goes on, which a reap round would make begin anew
-  double read_p99_us = 1000;    // streaming estimate; decides when a read is hedged
 };
 
 /// The copies of one shard, by partition. Partitions of other shards stay kNone.
@@ -79,6 +80,12 @@ class Copies {
   Copy& at(uint16_t partition) { return copies_[partition]; }
   const Copy& at(uint16_t partition) const { return copies_[partition]; }
   uint32_t count(CopyState state) const;
+  /// Brings near what note_change() will need.
+  [[gnu::always_inline]] void expect_change(const KeyRef& key) const {
+    const Copy& copy = at(key.partition);
+    __builtin_prefetch(&copy.count, 1);
+    copy.tree.prefetch({key.slot, key.hash});
+  }
   /// Counts a key's change in its copy, and tells the copy's tree.
   void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                    uint64_t now_ms);

@@ -25,6 +25,11 @@ class CopyTree {
       build_->note(key, before, after);
     }
   }
+  [[gnu::always_inline]] void prefetch(KeyPosition key) const {
+    if (is_shaped()) {
+      tree_.prefetch(key);
+    }
+  }
   /// Something changed that change() was not told of.
   void doubt();
   /// An exchange found that this tree and a peer's differ, and no key that does. Twice while this

@@ -231,6 +231,14 @@ class ShardCore {
   uint8_t copies_of(uint16_t partition) const { return reach_[partition].copies; }
   /// The length of the longest list of keys without an N of their own.
   uint8_t usual_copies() const { return usual_copies_; }
+  /// Brings near what each request of the partition looks at. Any number will do.
+  [[gnu::always_inline]] void prefetch(uint16_t partition) const {
+    if (partition < reach_.size() && partition < copies.size()) {
+      __builtin_prefetch(&reach_[partition]);
+      __builtin_prefetch(&copies.at(partition));
+      __builtin_prefetch(&copies.at(partition).tree);
+    }
+  }
   /// See Epoch.
   Epoch epoch(uint16_t partition) const { return reach_[partition].epoch; }
   bool is_moving(uint16_t partition) const { return reach_[partition].is_moving; }

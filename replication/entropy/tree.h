@@ -49,6 +49,10 @@ class MerkleTree {
     root_ ^= change;
     keys_ += static_cast<uint64_t>(after != 0) - static_cast<uint64_t>(before != 0);
   }
+  /// Brings near what update() will change.
+  [[gnu::always_inline]] void prefetch(KeyPosition key) const {
+    __builtin_prefetch(leaves_.data() + leaf_of(key), 1);
+  }
   /// Forgets all keys.
   void reset();
   /// Folds the leaves to 2^level; not below kLevelMin, and never back.

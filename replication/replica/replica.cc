@@ -78,6 +78,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
       ack.status = ack_status(agreed);
       return acknowledge(from, ack);
     }
+    core_.copies.expect_change(message.key);
     core_.see_round(message.key.partition, message.rounds.committed);
     // One that is being emptied, or does not know yet what it must not take in, is not there.
     const Copy& copy = core_.copies.at(message.key.partition);

@@ -73,6 +73,12 @@ class Shard {
       coordinator_.batches().hold();
     }
   }
+  /// Requests for these keys are about to come. GCC would drop a call that only prefetches.
+  [[gnu::always_inline]] void prefetch(std::span<const KeyRef> keys) const {
+    for (const KeyRef& key : keys) {
+      core_.prefetch(key.partition);
+    }
+  }
   /// False where none had waited.
   bool begin_batches(Now now) { return coordinator_.batches().let_begin(now); }
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.

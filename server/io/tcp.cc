@@ -19,6 +19,8 @@ namespace kindred {
 
 namespace {
 
+/// Then it is other connections' turn.
+constexpr int kReadsAtOnceMax = 32;
 constexpr unsigned kUnansweredMsMax = 3000;
 /// Of a connection that held back more, the memory is given back.
 constexpr size_t kRetainedBytes = 4096;
@@ -57,21 +59,42 @@ struct TcpConnection::Handle {
 
   static Handle* of(const void* data) { return static_cast<Handle*>(const_cast<void*>(data)); }
 
-  static void on_room(uv_handle_t* raw, size_t, uv_buf_t* buffer) {
+  // libuv gets no room, and so only tells that there is something to read. Its read() would go
+  // through the layer of files first.
+  static void on_room(uv_handle_t*, size_t, uv_buf_t* buffer) { *buffer = {}; }
+
+  static void on_readable(uv_stream_t* raw, ssize_t, const uv_buf_t*) {
     Handle* self = of(raw->data);
-    const std::span<char> room =
-        self->handler != nullptr ? self->handler->read_room() : std::span<char>();
-    *buffer =
-        uv_buf_init(room.data(), static_cast<unsigned>(std::min<size_t>(room.size(), 1U << 30)));
+    int reads = 1;
+    while (self->read_some() && reads < kReadsAtOnceMax) {
+      ++reads;
+    }
   }
 
-  static void on_read(uv_stream_t* raw, ssize_t size, const uv_buf_t*) {
-    Handle* self = of(raw->data);
-    if (size > 0 && self->handler != nullptr) {
-      self->handler->received(static_cast<size_t>(size));
-    } else if (size < 0 && !(size == UV_EOF && self->goes_on_without_input())) {
-      self->end(static_cast<int>(size));
+  // True: there may be more. This handle outlives a connection that the handler destroys.
+  bool read_some() {
+    if (handler == nullptr || !reading) {
+      return false;
     }
+    const std::span<char> room = handler->read_room();
+    if (room.empty()) {
+      end(UV_ENOBUFS);
+      return false;
+    }
+    const ssize_t size = ::recv(descriptor(), room.data(), room.size(), 0);
+    if (size > 0) {
+      handler->received(static_cast<size_t>(size));
+      return static_cast<size_t>(size) == room.size();
+    }
+    if (size == 0) {
+      uv_read_stop(stream());
+      if (!goes_on_without_input()) {
+        end(UV_EOF);
+      }
+    } else if (errno != EAGAIN && errno != EINTR) {
+      end(uv_translate_sys_error(errno));
+    }
+    return false;
   }
 
   // The handler may have destroyed the connection where this is true.
@@ -113,8 +136,8 @@ struct TcpConnection::Handle {
 
   void start_reading() {
     // Where the input has ended, only an error is left to be read.
-    if (!reading && connected && (!input_ended || broken)) {
-      reading = uv_read_start(stream(), on_room, on_read) == 0;
+    if (!reading && connected && handler != nullptr && (!input_ended || broken)) {
+      reading = uv_read_start(stream(), on_room, on_readable) == 0;
     }
   }
 

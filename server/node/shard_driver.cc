@@ -87,6 +87,7 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
 
 void ShardDriver::receive_ahead(NodeId from, Now now) {
   if (ahead_.keys().size() > 1) {
+    shard_.prefetch(ahead_.keys());
     store_.prefetch(ahead_.keys());
   }
   for (const Message& message : ahead_.messages()) {

@@ -474,6 +474,9 @@ void Worker::run_at_hubs(const std::function<void(SessionHub&)>& run) {
 /// With several workers most keys of a pipeline are other workers', who get them in a batch anyway.
 void Worker::prefetch(std::span<const KeyRef> keys) {
   if (setup_.worker_count == 1) {
+    if (driver_) {
+      driver_->shard().prefetch(keys);
+    }
     store_->prefetch(keys);
   }
 }

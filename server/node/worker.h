@@ -142,6 +142,9 @@ class Worker final : public ShardOutlet {
   NodeShared& shared() { return shared_; }
   Worker& other(uint8_t index) { return *workers_[index]; }
   uint8_t worker_of(uint16_t partition) const {
+    if (setup_.worker_count == 1) {
+      return 0;  // without dividing
+    }
     return view_->document == nullptr
                ? static_cast<uint8_t>(partition % setup_.worker_count)
                : worker_of(partition, view_->document->ring, setup_.worker_count);

@@ -252,7 +252,8 @@ void Session::add_to_batch(std::span<const std::string_view> args) {
     const auto first = static_cast<size_t>(parsed.spec->keys.first);
     if (first != 0 && first < args.size()) {
       parsed.has_key = true;
-      parsed.key = hub_.layout().client_key(database_, args[first]);
+      // In place: a copy would wait for the narrow stores that made it.
+      new (&parsed.key) KeyRef(hub_.layout().client_key(database_, args[first]));
     }
   }
 }

@@ -37,6 +37,7 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
       threads_(engine, readers, std::move(wake), probes, held) {}
 
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
+  read_share_.note_read();
   encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
     return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
@@ -244,6 +245,8 @@ void ThreadedStore::flush() {
   if (has_writes) {
     gathered_.swap(leaving_);
     is_leaving_ = true;
+    read_share_.note_writes(leaving_->size(), ReadShare::Clock::now());
+    threads_.let_writer_give_way(read_share_.is_high());
     threads_.submit(leaving_.get());
   }
 }

@@ -10,6 +10,7 @@
 #include "server/storage/absent_keys.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/large_writes.h"
+#include "server/storage/read_share.h"
 #include "server/storage/state_store.h"
 #include "server/storage/storage_threads.h"
 #include "server/storage/write_group.h"
@@ -94,6 +95,7 @@ class ThreadedStore final : public StateStore {
   const bool can_try_;
   KeyPrefetcher prefetcher_;
   AbsentKeys absent_;
+  ReadShare read_share_;
   plugins::PinnedValue pinned_;
   std::string stored_key_;
   KeyPartitions threads_partitions_;

@@ -1,6 +1,7 @@
-"""Scripts that write go in waves among busy readers, and nowhere else."""
+"""Among busy readers, and nowhere else, scripts that write go in waves and the thread that syncs gives way."""
 
 import json
+import os
 import subprocess
 import tempfile
 import unittest
@@ -26,8 +27,18 @@ class ScriptWavesTest(unittest.TestCase):
                 self.assertEqual(json.loads(sent.stdout)["errors"], 0)
                 return client.info("everything")["scripts_in_waves"]
 
+            def gives_way_after_scripts():
+                in_waves_after_scripts()
+                threads = os.listdir(f"/proc/{cluster.nodes[0].pid}/task")
+                return any(os.sched_getscheduler(int(thread)) == os.SCHED_BATCH for thread in threads)
+
             self.assertEqual(in_waves_after_scripts(), 0)
             readers = Process("readers", [*load, "get", "--pipeline", 4, "--seconds", TIMEOUT_S], folder)
             self.addCleanup(readers.kill)
             readers.start()
             wait_until(in_waves_after_scripts, TIMEOUT_S, "scripts go in waves")
+            if os.sched_getscheduler(0) != os.SCHED_OTHER:
+                self.skipTest("the server keeps the scheduling policy that these tests were started with")
+            wait_until(gives_way_after_scripts, TIMEOUT_S, "the writer gives way")
+            readers.kill()
+            wait_until(lambda: not gives_way_after_scripts(), TIMEOUT_S, "the writer is as before")
