@@ -60,15 +60,15 @@ struct alignas(64) Copy {
   bool lacks_records = false;
   ActorId actor = 0;
   RoundMark mark;
-  Stamp told = 0;             // counts as told for each key of the partition (ToldStamps)
-  double read_p99_us = 1000;  // streaming estimate; decides when a read is hedged
+  Stamp told = 0;                   // counts as told for each key of the partition (ToldStamps)
+  double read_p99_us = 1000;        // streaming estimate; decides when a read is hedged
+  std::optional<SweepTrack> sweep;  // while one is to go over the copy or does
   CopyCount count;
   CopyTree tree;
   RoundMark saved_mark;      // as handed to the engine last
   bool knows_round = false;  // where not, an owner has to be asked before anything is taken in
   Round empties_to = 0;      // not 0: it may show what this round reaped, and is being emptied
   std::vector<std::pair<uint64_t, Digest>> reaped;  // key hash, state; by the last round; sorted
-  std::optional<SweepTrack> sweep;                  // while one is to go over the copy or does
   uint64_t pulls_until_us = 0;  // a long catch-up goes on, which a reap round would make begin anew
 };
 

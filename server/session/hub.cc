@@ -211,6 +211,14 @@ void SessionHub::finish(ClientToken token, Outcome& outcome) {
   });
 }
 
+void SessionHub::prefetch_keys_of(const Session& session) {
+  prefetched_.clear();
+  session.list_keys(&prefetched_);
+  if (!prefetched_.empty()) {
+    service_->prefetch(prefetched_);
+  }
+}
+
 void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
   if (token >= kFirstRouterToken) {
     return router_.carrier().scanned(token, std::move(page));

@@ -188,6 +188,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     return asked_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
   }
   void wait_for_room(Session& session);
+  /// Brings near the keys of the requests that it has parsed.
+  void prefetch_keys_of(const Session& session);
   void note_asked() { ++asked_; }
   /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
   void answer_next_turn(ClientToken token) { turns_.push_back(token); }
@@ -306,6 +308,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   RecentRate received_rate_;
   RecentRate sent_rate_;
   std::vector<CommandId> untimed_calls_;
+  std::vector<KeyRef> prefetched_;  // one for all sessions, so that it stays in the cache
 };
 
 }  // namespace kindred

@@ -217,11 +217,7 @@ bool Session::parse_batch() {
     refuse_protocol(status);
   }
   if (batch_.size() > 1) {
-    batch_keys_.clear();
-    list_keys(&batch_keys_);
-    if (!batch_keys_.empty()) {
-      hub_.service().prefetch(batch_keys_);
-    }
+    hub_.prefetch_keys_of(*this);
   }
   return !batch_.empty();
 }

@@ -404,7 +404,6 @@ class Session final : private LargeBulkSender {
   RequestParser parser_;
   std::vector<ParsedRequest> batch_;  // parsed out of the last read; views of the parser's buffer
   std::vector<std::string_view> batch_args_;
-  std::vector<KeyRef> batch_keys_;
   size_t batch_next_ = 0;
   size_t turn_requests_ = 0;  // parsed, or taken from a queue, since it last was others' turn
   InputQueue waiting_input_;  // behind what the parser has
