@@ -53,9 +53,10 @@ def main():
     parser.add_argument("--repetitions", type=int, default=3)
     parser.add_argument("--requests", type=int, default=1_000_000)
     parser.add_argument("--new-keys", type=int, metavar="N", help="instead: so many keys that are written once each")
+    parser.add_argument("--pipeline", type=int, choices=(1, 16), default=16, help="with --new-keys")
     options = parser.parse_args()
     if options.new_keys:
-        compare({"SET": options.new_keys}, NEW_KEYS, 16, options.repetitions)
+        compare({"SET": options.new_keys}, NEW_KEYS, options.pipeline, options.repetitions)
         return
     for pipeline, gets in ((1, options.requests // 5), (16, options.requests)):
         compare({"SET": options.requests, "GET": gets}, KEYS, pipeline, options.repetitions)
