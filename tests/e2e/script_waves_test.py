@@ -15,6 +15,13 @@ LOADGEN = ROOT / "build" / "release" / "kindred-loadgen"
 TIMEOUT_S = 60
 
 
+def gives_way(thread):
+    try:
+        return os.sched_getscheduler(thread) == os.SCHED_BATCH
+    except ProcessLookupError:  # it has ended
+        return False
+
+
 class ScriptWavesTest(unittest.TestCase):
     def test_there_are_waves_among_busy_readers_alone(self):
         with Cluster(3, {"workers": 1, "durability": "group", "request-timeout-ms": 10000}) as cluster, \
@@ -30,10 +37,10 @@ class ScriptWavesTest(unittest.TestCase):
             def gives_way_after_scripts():
                 in_waves_after_scripts()
                 threads = os.listdir(f"/proc/{cluster.nodes[0].pid}/task")
-                return any(os.sched_getscheduler(int(thread)) == os.SCHED_BATCH for thread in threads)
+                return any(gives_way(int(thread)) for thread in threads)
 
             self.assertEqual(in_waves_after_scripts(), 0)
-            readers = Process("readers", [*load, "get", "--pipeline", 4, "--seconds", TIMEOUT_S], folder)
+            readers = Process("readers", [*load, "get", "--pipeline", 4, "--seconds", 3 * TIMEOUT_S], folder)
             self.addCleanup(readers.kill)
             readers.start()
             wait_until(in_waves_after_scripts, TIMEOUT_S, "scripts go in waves")
