@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "protocol/command/command_table.h"
+#include "protocol/resp/ascii.h"
 #include "server/config/value_text.h"
 #include "server/figures/figures.h"
 #include "server/figures/process_figures.h"

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "protocol/resp/ascii.h"
 #include "server/config/directives.h"
 #include "server/config/rewrite.h"
 #include "server/config/value_text.h"
