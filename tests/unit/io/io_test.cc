@@ -225,6 +225,27 @@ TEST_F(TcpTest, WhoSaysNoMoreMayStillHear) {
   EXPECT_EQ(server_->close_reason, "");
 }
 
+TEST_F(TcpTest, AnInputThatHasEndedWakesTheLoopNoMore) {
+  int turns = 0;
+  const TurnEnd counter(loop_, [&] { ++turns; });
+  later_.emplace(loop_, [&] { loop_.stop(); });
+  listen([&](End& end) {
+    end.goes_on_without_input = true;
+    if (end.has_input_ended) {
+      turns = 0;
+      later_->start(50);
+    }
+  });
+  dial("127.0.0.1", [&](End& end) {
+    if (end.is_connected && !std::exchange(said_, true)) {
+      end.say("all");
+      end.connection->finish_sending();
+    }
+  });
+  loop_.run();
+  EXPECT_LT(turns, 20);
+}
+
 TEST_F(TcpTest, WhoSaidNoMoreAndIsGoneIsNoticedBySending) {
   listen([&](End& end) {
     end.goes_on_without_input = true;
