@@ -14,6 +14,7 @@ endif()
 
 option(KINDRED_TESTS "Build tests" ON)
 option(KINDRED_BENCH "Build microbenchmarks" ON)
+option(KINDRED_WERROR "Treat warnings as errors, as ./kindred test does" OFF)
 option(KINDRED_JOIN_ROOMS "Compile all rooms of the server in a few large parts (conf/rooms.cmake)" OFF)
 option(KINDRED_FUZZ "Build libFuzzer targets (clang only)" OFF)
 option(KINDRED_BUG_BANK "Compile the deliberate bugs in (tests only, never a server for users)" OFF)
@@ -33,7 +34,15 @@ if(KINDRED_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${kindred_ccache_options} ${KINDRED_CCACHE})
 endif()
 
-add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Werror)
+# -Werror is passed in a response file, which the build does not track. It does not change the generated code, so
+# ./kindred test and ./kindred up can share one build directory without recompiling it.
+set(KINDRED_WERROR_FILE ${PROJECT_BINARY_DIR}/werror.rsp)
+if(KINDRED_WERROR)
+  file(WRITE ${KINDRED_WERROR_FILE} "-Werror\n")
+else()
+  file(WRITE ${KINDRED_WERROR_FILE} "-Wno-error\n")
+endif()
+add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor @${KINDRED_WERROR_FILE})
 # Release keeps assertions of invariants (KINDRED_ASSERT) and, but for hot rooms, frame pointers for profilers.
 # No library replaces a function of ours, so also those that other files call may be inlined.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-semantic-interposition -fno-plt -fno-omit-frame-pointer -DNDEBUG")
@@ -73,19 +82,24 @@ function(kindred_library name)
   endif()
 endfunction()
 
-# kindred_test(NAME SOURCES ... DEPENDS ... [APART ...] [TIMEOUT seconds] [LABELS label]): a GoogleTest program
+# kindred_test(NAME SOURCES ... DEPENDS ... [APART ...] [TIMEOUT seconds] [LABELS label] [OPTIMISED]): a GoogleTest program
 # registered with CTest; APART as above. Those labelled `threads` also run under the thread sanitizer.
+# Compiling a test usually takes longer than running it, so its sources are compiled with -O0 unless it is OPTIMISED.
+# They are linked into this program only, so the server never gets an unoptimised copy of an inline function.
 function(kindred_test name)
-  cmake_parse_arguments(ARG "" "TIMEOUT;LABELS" "SOURCES;DEPENDS;APART" ${ARGN})
+  cmake_parse_arguments(ARG "OPTIMISED" "TIMEOUT;LABELS" "SOURCES;DEPENDS;APART" ${ARGN})
   kindred_compile_apart(${ARG_APART})
   add_executable(${name} ${ARG_SOURCES})
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${ARG_DEPENDS} GTest::gmock GTest::gtest_main)
-  if(KINDRED_PRECOMPILED_HEADERS)
-    target_precompile_headers(${name} REUSE_FROM kindred_test_precompiled)
+  if(NOT ARG_OPTIMISED)
+    target_compile_options(${name} PRIVATE -O0)
+    if(KINDRED_PRECOMPILED_HEADERS)
+      target_precompile_headers(${name} REUSE_FROM kindred_test_precompiled)
+    endif()
   endif()
   if(NOT ARG_TIMEOUT)
-    set(ARG_TIMEOUT 300)  # a hang ends; a busy machine with sanitizers takes its time
+    set(ARG_TIMEOUT 600)  # a hang ends; a busy machine with sanitizers takes its time
   endif()
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${ARG_TIMEOUT} LABELS "${ARG_LABELS}")
@@ -110,6 +124,7 @@ endif()
 if(KINDRED_PRECOMPILED_HEADERS AND KINDRED_TESTS)
   # A program, because those are compiled with other options than libraries.
   add_executable(kindred_test_precompiled ${PROJECT_BINARY_DIR}/precompiled.cc)
+  target_compile_options(kindred_test_precompiled PRIVATE -O0)
   target_link_libraries(kindred_test_precompiled PRIVATE GTest::gmock GTest::gtest_main)
   target_precompile_headers(kindred_test_precompiled PRIVATE ${kindred_headers} <gmock/gmock.h> <gtest/gtest.h>)
 endif()

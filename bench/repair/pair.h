@@ -53,6 +53,7 @@ class Side final : public ShardPorts {
                std::string*) override {
     return false;  // no resolver is known here
   }
+  std::unique_ptr<Procedure> make_procedure(const Operation&) override { return nullptr; }
   uint64_t random() override;
 
  private:

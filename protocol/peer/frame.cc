@@ -14,8 +14,7 @@ constexpr size_t kSummedFrom = kFrameSummedFrom;
 constexpr size_t kChecksumAt = 8;
 constexpr size_t kHeaderCheckAt = 32;
 
-// Set in every header's check. Versions before it had an epoch in its place, never so high, that
-// nobody read: so nodes of either version take the other's frames.
+// The check has this bit in all protocol versions, so that another version can be told from damage.
 constexpr uint64_t kIsCheck = uint64_t{1} << 63;
 
 /// Of the fields that say how the frame goes on.
@@ -24,7 +23,7 @@ uint64_t header_check(const char* frame) {
 }
 
 void store_header(const FrameHeader& header, char* frame) {
-  char* at = store_le(frame + kSummedFrom, kFrameVersion);
+  char* at = store_le(frame + kSummedFrom, header.version);
   at = store_le(at, static_cast<uint8_t>(header.kind));
   at = store_le(at, header.flags);
   at = store_le(at, header.payload_bytes);
@@ -95,13 +94,12 @@ FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
   if (load_le<uint64_t>(at) != kMagic) {
     return FrameError::kBadMagic;
   }
-  if (load_le<uint8_t>(at + 16) != kFrameVersion) {
-    return FrameError::kBadVersion;
-  }
-  const auto check = load_le<uint64_t>(at + kHeaderCheckAt);
-  header->is_checked = (check & kIsCheck) != 0;
-  if (header->is_checked && check != header_check(at)) {
+  if (load_le<uint64_t>(at + kHeaderCheckAt) != header_check(at)) {
     return FrameError::kBadHeader;
+  }
+  header->version = load_le<uint8_t>(at + 16);
+  if (header->version != kProtocolVersion) {
+    return FrameError::kBadVersion;
   }
   const auto kind = load_le<uint8_t>(at + 17);
   if (kind < static_cast<uint8_t>(FrameKind::kHello) ||

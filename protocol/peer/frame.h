@@ -16,16 +16,17 @@ enum class FrameKind : uint8_t {
   kData,        // a batch of Message, see MessageReader
   kControl,     // questions between the nodes' servers. Payload opaque here
   kPart,        // the next piece of a large frame, so that others pass between. Payload opaque here
-  kPublication,  // a message of PUBLISH. Sent only to peers that say they take it. Payload opaque
-                 // here
+  kPublication,  // a NewsMessage. Payload opaque here
   kChallenge,    // these three start a link where there is a cluster secret, see LinkHandshake
   kAnswer,
   kWelcome,
   kPartsKept,     // "of the frame that you have begun I have so much already", see PartsMark
-  kPartsSkipped,  // in place of these parts. Both only to peers that say they take them
+  kPartsSkipped,  // in place of these parts
 };
 
-inline constexpr uint8_t kFrameVersion = 1;
+/// The version of everything that nodes send to each other. Every frame header carries it, so nodes
+/// of different versions refuse each other at the first frame of a link.
+inline constexpr uint8_t kProtocolVersion = 2;
 inline constexpr size_t kFrameHeaderBytes = 48;
 /// Above the longest value that a client may send (proto-max-bulk-len), its key and its siblings.
 inline constexpr uint32_t kFramePayloadBytesMax = 1U << 30;
@@ -43,7 +44,7 @@ struct FrameHeader {
   uint32_t payload_bytes = 0;
   FrameOrigin origin;
   uint32_t message_count = 0;  // kData; else 0
-  bool is_checked = false;     // read: the sender's version checks its headers
+  uint8_t version = kProtocolVersion;
 };
 
 /// A complete, verified frame.

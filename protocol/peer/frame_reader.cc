@@ -83,6 +83,15 @@ FrameStatus FrameReader::next(Frame* frame) {
   return FrameStatus::kFrame;
 }
 
+std::string FrameReader::error_text() const {
+  if (error_ != FrameError::kBadVersion) {
+    return std::string(name_of(error_));
+  }
+  return "the peer uses protocol version " + std::to_string(header_.version) +
+         " and this node uses version " + std::to_string(kProtocolVersion) +
+         "; all nodes of a cluster must use the same version";
+}
+
 FrameStatus FrameReader::fail(FrameError error) {
   error_ = error;
   return FrameStatus::kError;

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <utility>
 
 #include "protocol/peer/frame.h"
@@ -51,9 +52,11 @@ class FrameReader {
   /// answers the same for ever.
   [[nodiscard]] FrameStatus next(Frame* frame);
   FrameError error() const { return error_; }
+  /// Describes error() for the log.
+  std::string error_text() const;
 
   /// Whether the frame being received has a length that was checked.
-  bool knows_length() const { return frame_bytes_ > 0 && header_.is_checked; }
+  bool knows_length() const { return frame_bytes_ > 0; }
   /// Bytes received and not yet handed out.
   size_t buffered_bytes() const { return end_ - begin_; }
   size_t capacity_bytes() const { return capacity_; }

@@ -1,9 +1,11 @@
 #include "protocol/peer/message_bytes.h"
 
+#include "protocol/peer/leader_bytes.h"
+#include "protocol/peer/message_fields.h"
+#include "protocol/peer/operation_bytes.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/left_out.h"
-#include "protocol/record/state_bytes.h"
 #include "replication/ring/invariant.h"
 
 namespace kindred {
@@ -13,32 +15,6 @@ namespace {
 // Above the sum of any message's fields of fixed size.
 constexpr size_t kMessageFixedBytesMax = 128;
 constexpr size_t kLengthBytesMax = kVarintBytesMax;
-// Node, flags, length of the state.
-constexpr size_t kReportBytes = 8 + 1 + 4;
-
-template <typename Enum>
-char* store_enum(char* to, Enum value) {
-  return store_le(to, static_cast<uint8_t>(value));
-}
-char* store_bool(char* to, bool value) {
-  return store_le(to, static_cast<uint8_t>(value ? 1 : 0));
-}
-
-char* store_sized(char* to, std::string_view bytes) {
-  return store_bytes(store_varint(to, bytes.size()), bytes);
-}
-
-char* store_sized_load(char* to, std::string_view bytes) {
-  return store_load(store_varint(to, bytes.size()), bytes);
-}
-
-// A state after its length: four bytes that are filled in when the state stands.
-char* store_sized_state(char* to, const State& state) {
-  char* const begin = to + sizeof(uint32_t);
-  char* const end = state.never_written() ? begin : store_state(begin, state);
-  store_le(to, static_cast<uint32_t>(end - begin));
-  return end;
-}
 
 // Committed, and how far clean is above it, which usually is nothing.
 char* store_rounds(char* to, const Rounds& rounds) {
@@ -96,6 +72,8 @@ char* store_body(char* to, const ReplicateAck& message) {
   to = store_enum(to, message.status);
   to = store_enum(to, message.durability);
   to = store_varint(to, message.round);
+  to = store_varint(to, message.term);
+  to = store_bool(to, message.is_leader);
   return store_dot(to, message.highest);
 }
 
@@ -103,18 +81,14 @@ constexpr MessageKind kind_of(const Fetch&) {
   return MessageKind::kFetch;
 }
 size_t variable_bytes(const Fetch& message) {
-  return sizeof(message.ended_ms) + message.key.key.size();
+  return message.key.key.size();
 }
 char* store_body(char* to, const Fetch& message) {
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);
   to = store_le(to, static_cast<uint8_t>((message.full_state ? fetch_flag::kFullState : 0) |
                                          (message.from_hints ? fetch_flag::kFromHints : 0) |
-                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0) |
-                                         (message.ended_ms != 0 ? fetch_flag::kTellsEnd : 0)));
-  if (message.ended_ms != 0) {
-    to = store_le(to, message.ended_ms);
-  }
+                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0)));
   return store_bytes(to, message.key.key);
 }
 
@@ -129,126 +103,24 @@ char* store_body(char* to, const FetchReply& message) {
   to = store_rounds(to, message.rounds);
   to = store_enum(to, message.status);
   to = store_bool(to, message.has_record);
+  to = store_bool(to, message.is_undecided);
   to = store_le(to, message.digest);
   return message.has_record ? store_load(to, message.record) : to;
 }
 
-constexpr MessageKind kind_of(const Look& message) {
-  return message.loan == LoanPart::kNone  ? MessageKind::kLook
-         : message.loan == LoanPart::kAsk ? MessageKind::kLoanAsk
-                                          : MessageKind::kLoanEnd;
+constexpr MessageKind kind_of(const LeaderMessage&) {
+  return MessageKind::kLeader;
 }
-size_t variable_bytes(const Look& message) {
-  size_t size = kLengthBytesMax + kVarintBytesMax;
-  for (const LookedKey& looked : message.keys) {
-    size += kLengthBytesMax + looked.key.key.size() + sizeof(Digest);
-  }
-  return size;
+size_t variable_bytes(const LeaderMessage& message) {
+  require(message.body != nullptr, "a leader message has a body");
+  return leader_body_bytes_max(*message.body);
 }
-char* store_body(char* to, const Look& message) {
-  require(!message.keys.empty(), "a look has a key");
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_dot(to, message.dot);
-  to = store_varint(to, message.keys.size());
-  for (const LookedKey& looked : message.keys) {
-    to = store_sized(to, looked.key.key);
-    to = store_le(to, looked.digest);
-  }
-  return message.gap == 0 ? to : store_varint(to, message.gap);
-}
-
-constexpr MessageKind kind_of(const LookReply&) {
-  return MessageKind::kLookReply;
-}
-size_t variable_bytes(const LookReply& message) {
-  size_t size = kLengthBytesMax;
-  for (const LookReply::Held& held : message.held) {
-    size += 1 + kLengthBytesMax + held.record.size();
-  }
-  return size;
-}
-char* store_body(char* to, const LookReply& message) {
-  to = store_le(to, message.id);
-  to = store_rounds(to, message.rounds);
-  to = store_enum(to, message.status);
-  to = store_bool(to, message.is_told);
-  to = store_dot(to, message.higher);
-  to = store_varint(to, message.held.size());
-  for (const LookReply::Held& held : message.held) {
-    to = store_bool(to, held.is_same);
-    to = held.is_same ? to : store_sized_load(to, held.record);
-  }
-  return to;
-}
-
-constexpr MessageKind kind_of(const LookedWrite& message) {
-  if (message.is_offer) {
-    return MessageKind::kOffer;
-  }
-  return message.is_agreed ? MessageKind::kAgreedWrite : MessageKind::kLookedWrite;
-}
-size_t variable_bytes(const LookedWrite& message) {
-  return kLengthBytesMax + entries_bytes(message.entries) +
-         message.follows.size() * kVarintBytesMax + message.bases.size() * 3 * kVarintBytesMax;
-}
-char* store_body(char* to, const LookedWrite& message) {
-  require(!message.entries.empty(), "a write has a key");
-  require(message.follows.empty() || message.follows.size() == message.entries.size(),
-          "all entries of a write say what they follow, or none");
+char* store_body(char* to, const LeaderMessage& message) {
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);
   to = store_rounds(to, message.rounds);
-  to = store_dot(to, message.dot);
-  to = store_enum(to, message.durability);
-  to = store_entries(to, message.entries);
-  for (const Stamp stamp : message.follows) {
-    to = store_varint(to, stamp);
-  }
-  for (const Basis& basis : message.bases) {
-    to = store_dot(store_varint(to, basis.entry), basis.dot);
-  }
-  return to;
-}
-
-char* store_vote_count(char* to, const VoteCount& count) {
-  for (const VoterSet voters : {count.guards, count.declined, count.ayes, count.noes}) {
-    to = store_varint(to, voters);
-  }
-  return store_enum(to, count.decision);
-}
-
-constexpr MessageKind kind_of(const Proposal&) {
-  return MessageKind::kProposal;
-}
-size_t variable_bytes(const Proposal& message) {
-  return message.voters.size() * sizeof(NodeId) + kMessageFixedBytesMax +
-         variable_bytes(static_cast<const LookedWrite&>(message));
-}
-char* store_body(char* to, const Proposal& message) {
-  to = store_le(to, message.id);  // as all that can be large
-  to = store_varint(to, message.voters.size());
-  for (const NodeId voter : message.voters) {
-    to = store_le(to, voter);
-  }
-  for (const VoterQuorum& quorum : {message.of_old, message.of_new}) {
-    to = store_le(store_varint(to, quorum.voters), quorum.needed);
-  }
-  return store_body(store_vote_count(to, message.count), static_cast<const LookedWrite&>(message));
-}
-
-constexpr MessageKind kind_of(const Votes&) {
-  return MessageKind::kVotes;
-}
-size_t variable_bytes(const Votes&) {
-  return 0;
-}
-char* store_body(char* to, const Votes& message) {
-  to = store_le(to, message.id);
   to = store_le(to, message.partition);
-  to = store_dot(to, message.dot);
-  to = store_vote_count(to, message.count);
-  return store_bool(to, message.wants_answer);
+  return store_leader_body(to, *message.body);
 }
 
 constexpr MessageKind kind_of(const Await&) {
@@ -282,29 +154,13 @@ constexpr MessageKind kind_of(const PassOn&) {
 }
 size_t variable_bytes(const PassOn& message) {
   require(message.operation != nullptr, "a passed-on request has its operation");
-  const Operation& operation = *message.operation;
-  return client_context_bytes_max(operation.context) + kLengthBytesMax + operation.key.key.size() +
-         operation.value.size();
+  return operation_bytes_max(*message.operation);
 }
 char* store_body(char* to, const PassOn& message) {
-  const Operation& operation = *message.operation;
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);
   to = store_bool(to, message.as_fallback);
-  to = store_enum(to, operation.kind);
-  to = store_enum(to, operation.modification);
-  to = store_le(to, operation.flags);
-  to = store_le(to, operation.quorum.r);
-  to = store_le(to, operation.quorum.w);
-  to = store_le(to, operation.quorum.dw);
-  to = store_le(to, operation.quorum.pr);
-  to = store_le(to, operation.quorum.pw);
-  to = store_le(to, operation.quorum.timeout_ms);
-  to = store_le(to, operation.expire_at_ms);
-  to = store_le(to, operation.integer);
-  to = store_client_context(to, operation.context);
-  to = store_sized(to, operation.key.key);
-  return store_load(to, operation.value.bytes());
+  return store_operation(to, *message.operation);
 }
 
 constexpr MessageKind kind_of(const PassOnReply&) {
@@ -315,53 +171,12 @@ size_t variable_bytes(const PassOnReply& message) {
     return 0;
   }
   require(message.outcome != nullptr, "a request that was done has an outcome");
-  const Outcome& outcome = *message.outcome;
-  size_t size = client_context_bytes_max(outcome.context) + state_bytes_max(outcome.state) +
-                2 * kLengthBytesMax + outcome.value.size();
-  for (const ReplicaReport& report : outcome.replicas) {
-    size += kReportBytes + state_bytes_max(report.state);
-  }
-  return size;
-}
-char* store_report(char* to, const ReplicaReport& report) {
-  to = store_le(to, report.node);
-  to = store_le(to, static_cast<uint8_t>((report.up ? report_flag::kUp : 0) |
-                                         (report.answered ? report_flag::kAnswered : 0) |
-                                         (report.whole ? report_flag::kWhole : 0)));
-  return store_sized_state(to, report.state);
+  return outcome_bytes_max(*message.outcome);
 }
 char* store_body(char* to, const PassOnReply& message) {
   to = store_le(to, message.id);
   to = store_enum(to, message.status);
-  if (message.status != PassOnStatus::kDone) {
-    return to;
-  }
-  const Outcome& outcome = *message.outcome;
-  if (outcome.code == OutcomeCode::kRecordTooLarge) {
-    to = store_bool(store_enum(to, OutcomeCode::kTooLong), true);
-  } else if (outcome.code == OutcomeCode::kNoRoomForRecord) {
-    to = store_bool(store_enum(to, OutcomeCode::kStorageFull), true);
-  } else {
-    to = store_le(store_enum(to, outcome.code), outcome.needed);
-  }
-  to = store_le(to, outcome.seen);
-  to = store_enum(to, outcome.unmet);
-  to = store_le(to, static_cast<uint8_t>((outcome.strict ? outcome_flag::kStrict : 0) |
-                                         (outcome.has_value ? outcome_flag::kHasValue : 0) |
-                                         (outcome.applied ? outcome_flag::kApplied : 0) |
-                                         (outcome.is_answered ? outcome_flag::kAnswered : 0) |
-                                         outcome.effects << effect::kShift));
-  to = store_le(to, outcome.integer);
-  to = store_dot(to, outcome.dot);
-  to = store_le(to, outcome.epoch);
-  to = store_client_context(to, outcome.context);
-  to = store_sized_load(to, outcome.value.bytes());
-  to = store_sized_state(to, outcome.state);
-  to = store_varint(to, outcome.replicas.size());
-  for (const ReplicaReport& report : outcome.replicas) {
-    to = store_report(to, report);
-  }
-  return to;
+  return message.status == PassOnStatus::kDone ? store_outcome(to, *message.outcome) : to;
 }
 
 constexpr MessageKind kind_of(const FetchRange&) {
@@ -388,7 +203,7 @@ constexpr MessageKind kind_of(const FetchRangeReply&) {
   return MessageKind::kFetchRangeReply;
 }
 size_t variable_bytes(const FetchRangeReply& message) {
-  return kLengthBytesMax + entries_bytes(message.entries) + message.ceilings.size_bytes();
+  return kLengthBytesMax + entries_bytes(message.entries);
 }
 char* store_body(char* to, const FetchRangeReply& message) {
   to = store_le(to, message.id);
@@ -396,11 +211,9 @@ char* store_body(char* to, const FetchRangeReply& message) {
   to = store_enum(to, message.status);
   to = store_le(to, message.partition);
   to = store_bool(to, message.done);
-  to = store_entries(to, message.entries);
-  for (const ToldCeiling& ceiling : message.ceilings) {
-    to = store_le(store_le(to, ceiling.key_hash), ceiling.stamp);
-  }
-  return to;
+  to = store_varint(to, message.log.term);
+  to = store_varint(to, message.log.index);
+  return store_entries(to, message.entries);
 }
 
 constexpr MessageKind kind_of(const TreeFetch&) {

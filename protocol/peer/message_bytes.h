@@ -7,8 +7,7 @@
 
 namespace kindred {
 
-/// A message in a data frame: kind (a byte), length of the body (four), body. A node skips kinds
-/// that it does not know. The numbers are the format's: never used anew for something else.
+/// A message in a data frame: kind (a byte), length of the body (four), body.
 enum class MessageKind : uint8_t {
   kReplicate = 1,
   kReplicateAck = 2,
@@ -24,19 +23,11 @@ enum class MessageKind : uint8_t {
   kKeyDigestsReply = 19,
   kRoundCall = 20,
   kRoundReply = 21,
-  kLook = 22,
-  kLookReply = 23,
-  kLookedWrite = 24,
+  kLeader = 22,
   kAwait = 25,
   kWake = 26,
-  kProposal = 27,
-  kVotes = 28,
-  kAgreedWrite = 29,  // a LookedWrite
-  kLoanAsk = 30,      // Looks, by their LoanPart
-  kLoanEnd = 31,
   kDifferenceFetch = 32,
   kDifferenceReply = 33,
-  kOffer = 34,  // a LookedWrite
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;
@@ -50,7 +41,6 @@ inline constexpr size_t kTreeNodesMax = 4096;
 inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
-inline constexpr size_t kLookedKeysMax = 4096;
 
 /// Bits of the flag bytes of a Replicate and of a Fetch.
 namespace replicate_flag {
@@ -61,9 +51,8 @@ inline constexpr uint8_t kAll = 3;
 namespace fetch_flag {
 inline constexpr uint8_t kFullState = 1;
 inline constexpr uint8_t kFromHints = 2;
-inline constexpr uint8_t kTellsEnd = 4;
-inline constexpr uint8_t kUnlessLarge = 8;
-inline constexpr uint8_t kAll = kFullState | kFromHints | kTellsEnd | kUnlessLarge;
+inline constexpr uint8_t kUnlessLarge = 4;
+inline constexpr uint8_t kAll = kFullState | kFromHints | kUnlessLarge;
 }  // namespace fetch_flag
 
 /// Bits of the flag byte of an outcome, and of a replica's report in it.

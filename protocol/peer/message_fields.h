@@ -1,11 +1,36 @@
 #pragma once
 
 #include "protocol/record/bytes.h"
+#include "protocol/record/left_out.h"
 #include "replication/ports/messages.h"
 
 // Fields that many messages have. What is malformed fails the reader.
 
 namespace kindred {
+
+template <typename Enum>
+char* store_enum(char* to, Enum value) {
+  return store_le(to, static_cast<uint8_t>(value));
+}
+inline char* store_bool(char* to, bool value) {
+  return store_le(to, static_cast<uint8_t>(value ? 1 : 0));
+}
+
+inline char* store_sized(char* to, std::string_view bytes) {
+  return store_bytes(store_varint(to, bytes.size()), bytes);
+}
+
+inline char* store_sized_load(char* to, std::string_view bytes) {
+  return store_load(store_varint(to, bytes.size()), bytes);
+}
+
+inline uint8_t read_flag_byte(ByteReader& reader, uint8_t all) {
+  const uint8_t flags = reader.u8();
+  if ((flags & ~all) != 0) {
+    reader.fail();
+  }
+  return flags;
+}
 
 // Values outside an enumeration's range are malformed: a switch over it may rely on that.
 template <typename Enum>

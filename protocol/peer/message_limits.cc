@@ -23,15 +23,6 @@ bool can_be_sent(const Message& message) {
   if (const auto* reply = std::get_if<RoundReply>(&message)) {
     return reply->agreed.size() <= kReapItemsMax;
   }
-  if (const auto* look = std::get_if<Look>(&message)) {
-    return look->keys.size() <= kLookedKeysMax;
-  }
-  if (const auto* write = std::get_if<LookedWrite>(&message)) {
-    return write->entries.size() <= kLookedKeysMax;
-  }
-  if (const auto* proposal = std::get_if<Proposal>(&message)) {
-    return proposal->entries.size() <= kLookedKeysMax && proposal->voters.size() <= kVotersMax;
-  }
   if (const auto* reply = std::get_if<PassOnReply>(&message)) {
     return reply->outcome == nullptr || reply->outcome->replicas.size() <= kReplicaReportsMax;
   }

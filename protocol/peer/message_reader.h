@@ -32,8 +32,9 @@ class MessageReader {
   [[nodiscard]] const Message* next();
   bool failed() const { return failed_; }
 
-  /// Messages of kinds not known here, over the reader's life.
-  uint64_t skipped_count() const { return skipped_count_; }
+  /// Ends the life of the last message, which may keep a large frame in memory. next() does this at
+  /// the end of a frame.
+  void release();
 
  private:
   const Message* fail();
@@ -53,16 +54,11 @@ class MessageReader {
   bool read_key_digests_reply(ByteReader& body);
   bool read_round_call(ByteReader& body);
   bool read_round_reply(ByteReader& body);
-  bool read_look(ByteReader& body, LoanPart loan);
-  bool read_look_reply(ByteReader& body);
-  bool read_looked_write(ByteReader& body, LookedWrite& message);
-  bool read_proposal(ByteReader& body);
-  bool read_votes(ByteReader& body);
+  bool read_leader_message(ByteReader& body);
   bool read_difference_fetch(ByteReader& body);
   bool read_difference_reply(ByteReader& body);
   bool read_await(ByteReader& body);
-  [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body, size_t count_max);
-  bool read_outcome(ByteReader& body);
+  [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body);
   KeyRef key_of(std::string_view key) const;
   /// The sender may know of more layers than this node.
   bool is_partition(uint16_t partition) const {
@@ -73,8 +69,6 @@ class MessageReader {
   ByteReader payload_{{}};
   uint32_t messages_left_ = 0;
   bool failed_ = false;
-  bool is_known_ = true;  // the kind of the message just read
-  uint64_t skipped_count_ = 0;
 
   Message message_;
   Operation operation_;
@@ -85,12 +79,7 @@ class MessageReader {
   std::vector<StateDigest> digests_;
   std::vector<ActorId> actors_;
   std::vector<ReapItem> items_;
-  std::vector<LookedKey> looked_;
-  std::vector<LookReply::Held> held_;
-  std::vector<Stamp> follows_;
-  std::vector<Basis> bases_;
-  std::vector<ToldCeiling> ceilings_;
-  std::vector<NodeId> voters_;
+  LeaderMessageBody leader_body_;
 };
 
 }  // namespace kindred

@@ -18,7 +18,7 @@ constexpr uint8_t kLongLength = 0xff;
 constexpr size_t kPositionBytes = 1 + 2 + 8;
 
 bool has_target(NodeId hint_for) {
-  return hint_for != 0 && hint_for != kRoundMarks && hint_for != kProposals;
+  return hint_for != 0 && hint_for != kRoundMarks && hint_for != kLogRecords;
 }
 
 size_t position_bytes(NodeId hint_for) {
@@ -59,8 +59,8 @@ char* store_position(char* to, NodeId hint_for, uint16_t slot, uint64_t hash) {
     *to++ = static_cast<char>(StoredKind::kRecord);
   } else if (hint_for == kRoundMarks) {
     *to++ = static_cast<char>(StoredKind::kRoundMark);
-  } else if (hint_for == kProposals) {
-    *to++ = static_cast<char>(StoredKind::kProposal);
+  } else if (hint_for == kLogRecords) {
+    *to++ = static_cast<char>(StoredKind::kLogRecord);
   } else {
     *to++ = static_cast<char>(StoredKind::kHint);
     to = store_be64(to, hint_for);
@@ -105,7 +105,7 @@ StoredKeyRange range_of(StoredKind kind) {
   return {std::string(1, first), std::string(1, first + 1)};
 }
 
-/// Of a round mark or a proposal.
+/// Of a round mark or a log record.
 bool decode_internal_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
   const bool is_mark = stored.front() == static_cast<char>(StoredKind::kRoundMark);
   ByteReader reader(stored.substr(1));
@@ -117,7 +117,7 @@ bool decode_internal_key(std::string_view stored, const KeyPartitions& partition
   }
   const PartitionIndex partition = partition_of_slot(slot, partitions.slot_partitions());
   *key = is_mark ? KeyRef::round_mark(partition, partitions)
-                 : KeyRef::proposal(partition, partitions, number);
+                 : KeyRef::log_record(partition, partitions, number);
   return key->slot == slot;
 }
 
@@ -152,7 +152,7 @@ bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions,
   ByteReader reader(stored);
   const uint8_t kind = reader.u8();
   if (kind == static_cast<uint8_t>(StoredKind::kRoundMark) ||
-      kind == static_cast<uint8_t>(StoredKind::kProposal)) {
+      kind == static_cast<uint8_t>(StoredKind::kLogRecord)) {
     return decode_internal_key(stored, partitions, key);
   }
   const bool is_hint = kind == static_cast<uint8_t>(StoredKind::kHint);
@@ -198,8 +198,8 @@ StoredKeyRange all_round_marks_range() {
   return range_of(StoredKind::kRoundMark);
 }
 
-StoredKeyRange all_proposals_range() {
-  return range_of(StoredKind::kProposal);
+StoredKeyRange all_log_records_range() {
+  return range_of(StoredKind::kLogRecord);
 }
 
 StoredKeyRange all_hints_range() {

@@ -21,7 +21,7 @@ enum class StoredKind : uint8_t {
   kSave = 4,
   kElement = 5,  // of a large collection, whose record is a head (collection_record.h)
   kChange = 6,   // never there: what is to become of such a record
-  kProposal = 7,
+  kLogRecord = 7,
 };
 
 /// What encode_stored_key() adds to a key of up to 254 bytes; a hint has its target's id besides.
@@ -57,8 +57,8 @@ struct StoredKeyRange {
 /// The round marks of all partitions (KeyRef::round_mark()).
 [[nodiscard]] StoredKeyRange all_round_marks_range();
 
-/// The proposals of all partitions (KeyRef::proposal()).
-[[nodiscard]] StoredKeyRange all_proposals_range();
+/// The log records of all partitions (KeyRef::log_record()).
+[[nodiscard]] StoredKeyRange all_log_records_range();
 
 /// All hints, whoever they are for.
 [[nodiscard]] StoredKeyRange all_hints_range();

@@ -26,48 +26,11 @@
   X(restamp_passes_answered, "a write is stamped again above a later one that has succeeded")      \
   X(no_restamp, "an acknowledgement with a higher dot is ignored")                                 \
   X(restamp_counts_old_acks, "acks of the first round count for the re-stamped write")             \
-  X(modify_without_quorum_read, "read-modify-write reads only the local copy")                     \
-  X(modify_read_by_own_write, "a read-modify-write with a larger W reads fewer copies")            \
-  X(look_tells_nothing, "the read of a read-modify-write does not tell its dot")                   \
-  X(told_dot_kept_secret, "a SET is not told of a read-modify-write that is about to write")       \
-  X(outrun_write_stored, "a copy stores what was computed before it was told of a higher dot")     \
-  X(stamped_out_of_turn, "a write of a look is stamped below one that its node made meanwhile")    \
-  X(higher_dot_not_said, "a copy answers a look below what it holds or was told")                  \
-  X(own_copy_never_outrun, "a coordinator writes though its copy was told of a higher dot")        \
-  X(unknown_computed_again, "a write that too many copies refused is computed again")              \
-  X(one_write_two_fates, "of requests that share a failed write, all but one are refused")         \
-  X(next_batch_before_acks, "a key's next batch builds on a write that is not acknowledged")       \
-  X(look_does_not_wait, "a look does not wait for the write that a copy was told of")              \
-  X(look_waits_for_ever, "a look waits for a write that never comes")                              \
   X(counted_in_a_cut, "fallbacks stand in for the owners of a counter")                            \
   X(locked_in_a_cut, "fallbacks stand in for the owners of a lock")                                \
-  X(dropped_dot_forgotten, "a told dot that is dropped to make room counts no more")               \
-  X(told_without_ceiling, "a dot far ahead of the clock is told, and a start would forget it")     \
-  X(ceilings_not_taken_over, "a new copy knows nothing of dots far ahead that its sources heard")  \
-  X(start_trusts_its_clock, "a start reckons with told dots by a clock that was set back")         \
-  X(busy_key_lent, "the first owner lends a key that it serves itself")                            \
-  X(key_lent_twice, "the first owner lends a key to two nodes at once")                            \
-  X(borrower_told_early, "a borrower's copy is told its dot before the key is lent")               \
-  X(borrower_never_told, "a borrower's copy counts for the look, and is told nothing")             \
-  X(late_borrower_passed_over, "a first owner that waits no longer asks the third copy")           \
-  X(loan_never_ended, "a borrower does not say that its batch is over")                            \
-  X(loan_refused_to_some, "what waits behind a refused loan stays, and overtakes it")              \
-  X(first_owner_passed_over, "an owner that is a moment behind loses its keys to a second one")    \
-  X(start_forgets_told_dots, "a copy does not reckon with what it was told before its start")      \
-  X(look_by_shorter_list, "N-W+1 is of the owners that are left, not of the configured N")         \
-  X(step_computes_again, "a write under way is computed again under a move's next step")           \
-  X(write_outlives_its_actor, "a look's write goes on though its copy may have lost it")           \
-  X(counter_ends_by_own_clock, "INCR goes on with a key though its dot is past the end")           \
-  X(new_owner_seen_as_old, "while the old owners are read, a new one counts among those seen")     \
-  X(modify_outlives_quorum, "a read-modify-write goes on where its W has become too large")        \
-  X(read_sure_by_old_owners, "what a transaction read counts as on a quorum by the old owners")    \
-  X(silent_new_owner_awaited, "a look waits for a new owner that is silent, and tells no other")   \
-  X(new_owners_not_told, "while the old owners are read, the new are not told")                    \
-  X(new_copy_told_nothing, "a copy serves without reckoning with what its sources were told")      \
   X(lock_free_by_own_clock, "SET NX takes a key for gone as soon as its own clock says so")        \
   X(collection_deleted_by_stamp, "DEL of a hash takes elements that it did not see")               \
   X(ended_elements_return, "elements of a hash that has expired show once it is written again")    \
-  X(elements_without_gap, "a hash is written between dots that others were told of")               \
   X(end_outlives_elements, "a hash that was emptied keeps its expiry")                             \
   X(list_popped_in_a_cut, "both sides of a cut take elements off a list")                          \
   X(list_ordered_by_node, "elements of a list stand by the nodes that took them, not by time")     \
@@ -83,7 +46,6 @@
   X(walk_forgets_the_old_quorum, "a key that was written with a smaller W is not carried")         \
   X(slow_expiry_search_untold, "caches keep keys that died before the search found them")          \
   X(change_without_its_basis, "a copy takes a change for all that its writer did before")          \
-  X(end_moved_too_late, "an EXPIRE is acknowledged whose W came after the old end")                \
   X(write_quorum_one_short, "a write answers one acknowledgement early")                           \
   X(read_quorum_one_short, "a read answers one reply early")                                       \
   X(digest_ignores_siblings, "a digest mismatch is taken for a match")                             \
@@ -150,27 +112,8 @@
   X(layer_split_without_a_step, "keys get partitions of their own, and requests go on as before")  \
   X(split_copy_is_whole, "a copy split off a filling one is taken for whole")                      \
   X(layer_counted_with_the_first, "a layer's key shows in the tree of the keys around it")         \
-  X(transaction_without_vote, "a write of several keys is stored before the owners agree")         \
-  X(guard_answers_looks, "a copy answers looks at keys whose write it has voted for")              \
-  X(outrun_copy_guards, "a copy guards a proposal though it was told a higher dot")                \
-  X(voter_changes_its_mind, "who voted against a proposal votes for it later")                     \
-  X(voter_forgets_its_vote, "a node votes on what was proposed before its start")                  \
-  X(guard_gives_up_alone, "a copy that hears of nobody drops a proposal")                          \
-  X(guard_not_stored, "a guard counts before its disk holds the proposal")                         \
-  X(guard_not_restored, "a start forgets the proposals that the node guarded")                     \
-  X(no_not_stored, "a guard's no counts before its disk holds it")                                 \
-  X(restored_guard_votes_no, "a guard that may have said aye before its start says no")            \
-  X(guard_gives_up_early, "a proposal is dropped while an owner that may hold it is away")         \
-  X(stored_proposal_denied, "a copy that holds a write and forgot the vote does not say so")       \
-  X(queue_looks_like_silence, "an owner does not say that a request waits for its keys")           \
   X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")              \
-  X(unsure_read_not_written, "a transaction acts on a value that too few copies hold")             \
-  X(filled_before_the_decision, "a new copy is filled from one that awaits a decision")            \
-  X(write_covers_own_proposal, "a plain write covers the dot of its node's open proposal")         \
-  X(script_watches_writes_alone, "a key that a script only read may change before it writes")      \
-  X(script_steps_unchecked, "a script's writes are made where they come to something else")        \
   X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds as a later one has ended")      \
-  X(change_without_others_writes, "a copy acknowledges a change and lacks what that stands on")    \
   X(large_replaced_unseen, "a DEL takes all of a large collection, also what it did not see")      \
   X(difference_keeps_removed, "a catch-up keeps elements that the other copy has removed")         \
   X(difference_drops_unseen, "a catch-up drops elements that the other copy has not met")          \
@@ -178,9 +121,6 @@
   X(catch_up_hides_writes, "a catch-up replaces what its copy took in meanwhile")                  \
   X(catch_up_joined_late, "a request goes by a catch-up that began before it")                     \
   X(catch_up_outlives_flush, "a catch-up brings back what was flushed meanwhile")                  \
-  X(large_look_not_caught_up, "a look counts a large copy that differs without taking it in")      \
-  X(large_key_not_watched, "a script writes though a large collection that it read has changed")   \
-  X(stale_mirror_read, "a script reads a mirror that is behind its owner")                         \
   X(outline_hides_elements, "a scan takes elements that an outline lacks for removed")             \
   X(removal_by_stamp, "HDEL and SREM take versions that they did not see")                         \
   X(set_spares_elements, "a SET leaves older elements that it did not see")                        \
@@ -189,25 +129,39 @@
   X(end_below_its_stamp, "elements of a fast clock outlive the end of their key")                  \
   X(higher_type_shows, "of two types in one key the wrong one shows")                              \
   X(elements_refused_in_a_cut, "HSET, SADD, HDEL and SREM need W owners")                          \
-  X(voter_answers_unstored, "a voter answers before its word is stored")                           \
   X(hinted_change_covers_all, "a change goes to a fallback under its key's full context")          \
   X(woken_clients_race, "of clients that are woken at once the quickest is served first")          \
-  X(reader_tells_no_end, "a slower clock renews a key that a reader was told has expired")         \
-  X(guarded_key_reaped, "a key is reaped while its copy has yet to store a transaction")           \
-  X(proposal_outlives_a_round, "who declined a write stores it after a reap round")                \
-  X(look_misses_told_end, "with R=1 a write is stamped below an end that a reader has told")       \
-  X(streak_without_gap, "a streak takes stamps that its look has not told")                        \
-  X(streak_answers_unconfirmed, "what writes nothing is answered from one copy")                   \
-  X(offer_unguarded, "a look passes an offer at the copy that made it")                            \
-  X(offer_hides_writes, "a copy takes an offer though it holds a newer version")                   \
-  X(offer_hides_removal, "a copy takes an offer on a version that was removed")                    \
-  X(offer_taken_back_early, "an offer is computed again once one copy has declined")               \
-  X(lost_offer_computed_again, "a copy that has gone counts as having declined")                   \
-  X(offer_answered_twice, "a copy declines an offer that it has taken before")                     \
-  X(offer_confirmed_by_any_ack, "an offer that nobody took succeeds as a plain write")             \
-  X(guard_trusts_the_engine, "a guard ends before the engine holds the write")                     \
   X(behind_copy_kept, "a copy that comes back from before a reap round is not emptied")            \
-  X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")
+  X(refused_tombstone_vouched_for, "a copy that lost a tombstone still says that it is clean")     \
+  X(older_term_accepted, "a replica accepts entries of a term before the one it promised")         \
+  X(promise_not_stored, "a replica votes without storing its promise")                             \
+  X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \
+  X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                    \
+  X(leader_survives_restart, "a restarted leader continues its term")                              \
+  X(leader_skips_quorum_read, "a new leader does not merge keys from a majority")                  \
+  X(applied_before_commit, "effects enter the store before the commit")                            \
+  X(read_only_unconfirmed, "a batch without writes is answered without a majority")                \
+  X(request_ids_ignored, "a retried request is executed again")                                    \
+  X(forgotten_request_repeated, "a retry below the history horizon is executed")                   \
+  X(unsure_reads_not_carried, "an entry omits a value that only the leader holds")                 \
+  X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
+  X(set_without_leader, "a SET is acknowledged without the leader")                                \
+  X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
+  X(set_acked_by_new_leader, "a leader vouches for a SET before its first commit")                 \
+  X(overtaken_set_restamped, "the coordinator writes an overtaken SET again")                      \
+  X(observed_set_repeated, "the leader repeats a SET that an entry has read")                      \
+  X(get_ignores_pending, "a read does not wait for an undecided entry")                            \
+  X(truncated_before_applied, "an entry is dropped before a majority has applied it")              \
+  X(recovering_replica_votes, "a replica that lost data counts towards a majority")                \
+  X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \
+  X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")           \
+  X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
+  X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
+  X(logged_key_reaped, "a key is reaped while a log entry for it remains")                         \
+  X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
+  X(doubtful_request_falls_back, "a request falls back after it may have been executed")           \
+  X(expired_read_skips_leader, "a key that just expired is read without the leader")               \
+  X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 #ifdef KINDRED_BUG_BANK
 #include <cstdlib>

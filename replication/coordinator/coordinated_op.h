@@ -20,10 +20,9 @@
 namespace kindred {
 
 struct CoordinatedOp;
-struct ModifyBatch;
 
-/// Tells a node's client connections apart. The requests of one take effect on each key in the
-/// order in which they came.
+/// Tells a node's client connections apart. The requests of one take effect on each partition in
+/// the order in which they came.
 using ConnectionId = uint64_t;
 inline constexpr ConnectionId kNoConnection = ~ConnectionId{0};
 
@@ -47,9 +46,12 @@ struct CutTurn {
   std::vector<Sharer> sharers;
 };
 
-/// A request's place among those of its connection on its key (KeyLines).
+/// A request's place among those of its connection on its partition (KeyLines).
 struct LinePlace {
+  static constexpr NodeId kLeader = ~NodeId{0};  // for `runs_at`: whichever node leads
+
   ConnectionId connection = kNoConnection;  // none: it stands in no line
+  uint16_t partition = 0;                   // in the first layer
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
   CoordinatedOp* next_line = nullptr;  // of the last one: the last of another line in its bucket
@@ -102,7 +104,6 @@ struct ReadState {
   /// Owners whose states this node's copy has taken in since the read came. They count unasked.
   std::vector<NodeId> caught_up;
   uint64_t passed_on_ms = 0;  // by the clock of the node that passed it on; 0: none did
-  uint64_t ended_ms = 0;      // Fetch::ended_ms
 
   void forget_answers() {
     answer.reset();
@@ -129,6 +130,36 @@ bool remove_node(Nodes& nodes, NodeId node) {
   return is_found;
 }
 
+/// How a plain write stands with its partition's leader (WriteOrdering).
+struct WriteOrder {
+  enum class Phase : uint8_t {
+    kCollecting,
+    kConfirming,  // the leader is asked whether it has the write
+    kOvertaken,   // the leader has a later write and has not read this one
+    kRepeating,   // the leader is asked to write it again
+    kOrdered,
+    kLeaderless,
+    kUnknown,
+  };
+  Phase phase = Phase::kCollecting;
+  bool has_acks = false;
+  bool has_mixed_terms = false;
+  bool has_leader = false;
+  Term term = 0;  // the highest that was reported
+  uint64_t ask_at_us = 0;
+  Dot dot;  // kOrdered: the write's final dot
+
+  void add(const ReplicateAck& ack) {
+    has_mixed_terms |= has_acks && ack.term != term && !KINDRED_BUG(set_acks_of_any_term);
+    has_acks = true;
+    has_leader |= ack.is_leader || KINDRED_BUG(set_without_leader);
+    term = std::max(term, ack.term);
+  }
+  /// Whether the acknowledgements are of one term, and include its leader if it has one.
+  bool is_accepted() const { return !has_mixed_terms && (term == 0 || has_leader); }
+  bool is_at_leader() const { return phase == Phase::kConfirming || phase == Phase::kRepeating; }
+};
+
 /// A write under way (Writes), with the hints for owners that lack it (WriteHints).
 struct WriteState {
   enum class Phase : uint8_t {
@@ -149,7 +180,8 @@ struct WriteState {
   boost::container::small_vector<NodeId, 3> waiting;  // asked to store, not answered
   boost::container::small_vector<NodeId, 3> refused;  // go by another epoch: to be asked again
   Dot dot;
-  Dot highest;             // highest dot that an ack reported
+  Dot highest;  // highest dot that an ack reported
+  WriteOrder order;
   NewVersion version;      // while the write waits for acks, its value lies in kept_value
   std::string kept_value;  // its memory is used again
   bool has_version = false;
@@ -183,6 +215,7 @@ struct WriteState {
   }
   void forget_answers() {
     acks.clear();
+    order = {};
     waiting.clear();
     refused.clear();
     hints.clear();
@@ -198,16 +231,11 @@ struct CoordinatedOp {
     kElsewhere,  // waits for another node's outcome
     kDelayed,    // nothing is done yet: to be placed again once the epochs may agree
     kHeld,       // nothing is done yet: waits for others of its line. Its time stands still
-    kModifying,  // a read-modify-write: waits for its batch, or is part of it
+    kAtLeader,   // the Forwarder has it, and keeps its deadline
+    kBehindLog,  // nothing is done yet: waits for a log entry of its key to be decided
     kQueued,     // nothing is done yet: waits for its turn, as owners are missing
     kReading,
     kWriting,
-  };
-  /// Of a read-modify-write at an owner that is not the first.
-  enum class Loan : uint8_t {
-    kNone,
-    kWanted,  // it runs here if the first owner lends the key
-    kFailed,  // it is not asked for again
   };
   using Hook = boost::intrusive::list_member_hook<
       boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
@@ -236,12 +264,13 @@ struct CoordinatedOp {
   uint64_t passed_on_us = 0;                        // when it was last, or patience began anew
   uint64_t held_us = 0;                             // since when it is kHeld
   LinePlace line;
-  Loan loan = Loan::kNone;
 
-  // ModifyBatches
+  // LeaderRequests
+  Stamp leader_sequence = 0;     // of its request at the Forwarder
+  Stamp fence = 0;               // of a forwarded SET: its coordinator may not write it above this
+  bool needs_leader = false;     // a read or SET that has turned out to need the leader
+  bool is_leaderless = false;    // it has fallen back to a plain quorum
   bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in
-  boost::container::small_vector<uint64_t, 1> modified;  // hashes of its keys, while it waits
-  ModifyBatch* batch = nullptr;                          // that it is part of
 
   std::shared_ptr<CutTurn> turn;  // until it is answered
 
@@ -262,13 +291,12 @@ struct CoordinatedOp {
     written = false;
     tried.clear();
     was_refused_by_epoch = false;
-    loan = Loan::kNone;
-    modified.clear();
-    batch = nullptr;
     forget_answers();
     read.wants_full_states = false;
     read.caught_up.clear();
-    read.passed_on_ms = read.ended_ms = 0;
+    read.passed_on_ms = 0;
+    needs_leader = is_leaderless = false;
+    fence = 0;
     write.dot = Dot{};
     write.highest = Dot{};
     write.has_version = false;

@@ -3,11 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "replication/atomic/progress_ids.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/types/element_request.h"
-#include "replication/types/elements.h"
-#include "replication/types/transaction.h"
-#include "replication/types/version_actions.h"
 
 namespace kindred {
 
@@ -16,58 +13,24 @@ namespace {
 /// Nodes that handle large values are less prompt: so many more times a request's time may pass
 /// between two signs that one goes on.
 constexpr uint64_t kLargePatience = 2;
-/// Who waits for a request that runs elsewhere, or in a batch, waits for its transfers too.
+/// Who waits for a request that runs elsewhere  waits for its transfers too.
 constexpr uint64_t kKeyWorksOfRequest = 5;
-
-/// What the request's messages go by.
-MessageId message_id(const CoordinatedOp& op) {
-  return op.batch != nullptr ? op.batch->id : op.id;
-}
-
-/// Whether nodes of an earlier version can run it, too.
-[[gnu::noinline]] bool can_run(PeerSkills skills, const Operation& operation) {
-  if (operation.modification == Modification::kTransaction) {
-    TransactionProgram program;
-    if (!decode_program(operation.value.bytes(), &program)) {
-      return true;  // whoever runs it refuses it
-    }
-    return (skills.many_keys || program.keys.size() <= TransactionProgram::kFewKeysMax) &&
-           (skills.most_keys || program.keys.size() <= TransactionProgram::kManyKeysMax) &&
-           std::all_of(program.actions.begin(), program.actions.end(),
-                       [skills](const auto& action) {
-                         return can_run(skills, action.operation) &&
-                                (skills.proposals || !is_of_versions(action.operation));
-                       });
-  }
-  const bool is_of_elements = operation.modification == Modification::kElements;
-  const uint8_t type = is_of_elements || operation.kind == OpKind::kRead
-                           ? type_of_request(operation.value.bytes())
-                           : kTypeString;
-  return (skills.collections || !is_of_elements) && (skills.lists || type != kTypeList) &&
-         (skills.streams || type != kTypeStream) &&
-         (skills.hyperloglogs || (type != kTypeHyperLogLog && !is_place_search(operation)));
-}
-
-/// Two sides of a cut both find fallbacks, and both would answer.
-void count_owners_alone(CoordinatedOp& op) {
-  op.quorum.read.is_strict = op.quorum.write.is_strict = op.quorum.write_new.is_strict = true;
-}
 
 }  // namespace
 
-Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
-                         Proposals& proposals, CatchUps& catch_ups)
+Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups,
+                         Leadership& leadership)
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
-      placing_(core, requests_, catch_ups, *this),
+      leader_(core, requests_, leadership,
+              [this](CoordinatedOp& op, Now now) { place_anew(op, now); }),
+      placing_(core, requests_, leader_, *this),
       own_(core, requests_, loads),
       repairs_(core, replica),
       reads_(core, {requests_, placing_, quorums_, own_, repairs_, catch_ups, *this}),
-      writes_(core, {requests_, placing_, quorums_, own_, replica}),
-      cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}),
-      batches_(core, {requests_, placing_, loads, turns, proposals, replica, repairs_, catch_ups}) {
-}
+      writes_(core, {requests_, placing_, quorums_, own_, replica, leader_, leadership}),
+      cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}) {}
 
 [[gnu::noinline]] void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
                                            uint8_t seen) {
@@ -79,7 +42,6 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
 
 [[gnu::noinline, gnu::flatten]] void Coordinator::submit(const Origin& origin,
                                                          const Operation& operation, Now now) {
-  requests_.lines().prefetch(operation.key.hash, origin.connection);
   if (!core_.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
@@ -94,9 +56,6 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
   if (operation.kind == OpKind::kReadLocal && !origin.passed_on() &&
       core_.copies.at(partition).state == CopyState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
-  }
-  if (core_.has_older_nodes() && !can_run(core_.shared_skills(partition), operation)) [[unlikely]] {
-    return refuse(origin, OutcomeCode::kMembersTooOld);
   }
   const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
   if (quorum.error != RuleError::kNone) {
@@ -120,9 +79,10 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
   const uint32_t timeout_ms = operation.quorum.timeout_ms != 0 ? operation.quorum.timeout_ms
                                                                : core_.config.request_timeout_ms;
   op.deadline_us = now.mono_us + timeout_ms * kUsPerMs;
-  op.goes_on_in_cuts = CutWrites::goes_on_in_cuts(operation);
+  op.goes_on_in_cuts = CutWrites::goes_on_in_cuts(operation) &&
+                       (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
-  requests_.lines().enter(op);
+  requests_.lines().enter(op, static_cast<uint16_t>(core_.partitions().first_layer(partition)));
   placing_.place(op, operation, now);
   // What one node can answer is over by now, and needs no deadline.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
@@ -131,6 +91,37 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Loo
 }
 
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
+  if (const auto entries = core_.logs->pending(operation.key); entries) [[unlikely]] {
+    op.keep(operation);
+    return wait_for_log(op, entries);
+  }
+  begin(op, operation, now);
+}
+
+[[gnu::noinline]] void Coordinator::wait_for_log(CoordinatedOp& op,
+                                                 const PartitionLogs::Pending& entries) {
+  op.stage = CoordinatedOp::Stage::kBehindLog;
+  core_.logs->wait(entries, [this, id = op.id](bool is_decided, Now now) {
+    CoordinatedOp* waiting = requests_.find(id);
+    if (waiting == nullptr) {
+      return;
+    }
+    if (!is_decided && !fall_back(core_, *waiting)) {
+      waiting->stage = CoordinatedOp::Stage::kDelayed;
+      return placing_.on_due(*waiting, now);
+    }
+    begin(*waiting, waiting->operation, now);
+  });
+}
+
+/// The leader has not executed the request, and the epoch may have changed since it was sent.
+void Coordinator::place_anew(CoordinatedOp& op, Now now) {
+  requests_.renew(op);
+  op.stage = CoordinatedOp::Stage::kDelayed;
+  take_epoch(op, now);
+}
+
+void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
     op.read.passed_on_ms = operation.passed_on_ms();
@@ -187,49 +178,23 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
                                     : writes_.begin_over_read(op, now);
 }
 
-/// To a batch, or, of those that only take away, past it where owners are missing.
+/// An atomic request runs here only if it merges and no leader is available.
 [[gnu::noinline]] void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation,
                                                  Now now) {
-  if (operation.has_flag(op_flag::kBehindOthers) && core_.awaited.has_takers(operation.key.hash)) {
-    return requests_.end(op, Outcome{}, now);
+  if (!fall_back(core_, op)) {
+    return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
   }
   op.keep(operation);
-  const ResolvedQuorum sloppy = op.quorum;
-  count_owners_alone(op);
-  const uint16_t partition = op.key.partition();
-  const uint8_t needed = std::max({op.quorum.modify_read, op.quorum.write.needed,
-                                   op.quorum.write.durable, op.quorum.write.primary});
-  const bool has_owners = op.home == 0 && core_.old_owners_up(partition) >= needed &&
-                          core_.new_owners_up(partition) >= op.quorum.write_new.needed;
-  if (!has_owners && op.goes_on_in_cuts && core_.config.quorum.is_sloppy) {
-    op.quorum = sloppy;
-    return cut_writes_.begin(op, now);
-  }
-  op.read.rule = op.quorum.read;
-  op.read.rule.needed = op.quorum.modify_read;
-  if (quorums_.writers_are_up(op, now) && quorums_.readers_are_up(op, now)) {
-    op.stage = CoordinatedOp::Stage::kModifying;
-    if (const uint64_t turn = operation.turn(); turn != 0) [[unlikely]] {
-      return core_.woken_tries.hold(op.key.hash(), turn, op.id);
-    }
-    batches_.add(op, now);
-  }
+  cut_writes_.begin(op, now);
 }
 
 bool Coordinator::begin_woken(Now now) {
-  const std::vector<uint64_t> due = core_.woken_tries.take_due(now.mono_us);
-  for (const uint64_t id : due) {
-    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
-      batches_.add(*op, now);
-    }
-  }
   const bool any_held = requests_.lines().has_woken();
   placing_.place_woken(now);
-  return any_held || !due.empty();
+  return any_held;
 }
 
 void Coordinator::on_new_partitions() {
-  batches_.on_new_partitions();
   for (const uint64_t id : requests_.ids()) {
     if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
       op->key.place(core_.placed(op->key.ref()).partition);
@@ -245,7 +210,6 @@ void Coordinator::on_new_cluster(Now now) {
       take_epoch(*op, now);
     }
   }
-  batches_.on_new_cluster(now);
   cut_writes_.queues().place_again(now);
 }
 
@@ -260,12 +224,11 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   if (was_answered) {
     return;  // late replies are as good as before, and hints go by no epoch
   }
+  if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
+    return;  // The Forwarder retries it at the next leader.
+  }
   const uint8_t spread_wanted = op.quorum.write.needed;
   op.quorum = quorums_.of(op.spec, op.key.ref());
-  if (op.stage == Stage::kModifying &&
-      (op.quorum.error == RuleError::kNone || KINDRED_BUG(modify_outlives_quorum))) {
-    return count_owners_alone(op);  // its batch goes on
-  }
   if (op.stage == Stage::kElsewhere) {
     return;  // the node asked refuses, or does it under an epoch of its own
   }
@@ -278,6 +241,9 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   }
   if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
     return;  // its queue or its line places it again
+  }
+  if (op.stage == Stage::kBehindLog) {
+    return placing_.place_again(op, now);
   }
   if (op.stage == Stage::kDelayed) {
     return placing_.place(op, op.operation, now);
@@ -299,14 +265,10 @@ void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_
   if (op.stage == CoordinatedOp::Stage::kWriting) {
     return writes_.fail(op, code, needed, seen, now);
   }
-  if (op.stage == CoordinatedOp::Stage::kModifying) {
-    batches_.drop(op, now);
-  }
   requests_.fail(op, code, needed, seen, now);
 }
 
 void Coordinator::on_long_load(Now now) {
-  batches_.on_long_load(now);
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
@@ -319,7 +281,6 @@ void Coordinator::on_long_load(Now now) {
 
 void Coordinator::on_peer_down(NodeId peer, Now now) {
   using Stage = CoordinatedOp::Stage;
-  batches_.on_peer_down(peer, now);
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op == nullptr) {
@@ -340,8 +301,6 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
 
 void Coordinator::tick(Now now) {
   core_.silent.expire(now);
-  placing_.tick(now);
-  batches_.tick(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
   cut_writes_.queues().tick(now);
 }
@@ -355,12 +314,14 @@ void Coordinator::on_due(uint64_t id, Now now) {
   if (now.mono_us < op->deadline_us) {
     return on_wait(*op, now);
   }
-  const bool waits_for_coordinator =
-      op->stage == Stage::kElsewhere || op->stage == Stage::kModifying;
+  const bool waits_for_coordinator = op->stage == Stage::kElsewhere;
   const uint64_t key_until_us =
       op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * ShardCore::kKeyWorkUsMax;
+  // Replicas delay a request while its key is in a large log entry.
+  const uint64_t log_id = log_progress_id(core_.partitions().first_layer(op->key.partition()));
   if (const uint64_t patient_us =
-          core_.patient_after(core_.moved_us(message_id(*op), op->key.hash(), key_until_us));
+          core_.patient_after(std::max(core_.moved_us(op->id, op->key.hash(), key_until_us),
+                                       core_.moved_us(op->id, log_id, key_until_us)));
       patient_us != 0) {
     const uint64_t due_us =
         patient_us + kLargePatience * core_.config.request_timeout_ms * kUsPerMs;
@@ -377,10 +338,12 @@ void Coordinator::on_due(uint64_t id, Now now) {
       return reads_.on_due(*op, now);
     case Stage::kWriting:
       return writes_.on_due(*op, now);
-    case Stage::kModifying:
-      return fail(*op, OutcomeCode::kNoQuorumRead, op->quorum.modify_read, 0, now);
+    case Stage::kBehindLog:
+      op->stage = Stage::kDelayed;
+      return placing_.on_due(*op, now);
     case Stage::kQueued:
       return fail(*op, OutcomeCode::kOverloaded, 0, 0, now);
+    case Stage::kAtLeader:
     case Stage::kHeld:
       return;
   }
@@ -398,7 +361,8 @@ void Coordinator::on_wait(CoordinatedOp& op, Now now) {
       return reads_.on_wait(op, now);
     case Stage::kWriting:
       return writes_.on_wait(op, now);
-    case Stage::kModifying:
+    case Stage::kAtLeader:
+    case Stage::kBehindLog:
     case Stage::kQueued:
     case Stage::kHeld:
       return;
@@ -406,20 +370,19 @@ void Coordinator::on_wait(CoordinatedOp& op, Now now) {
 }
 
 const Origin* Coordinator::origin_of(uint64_t id) {
-  const CoordinatedOp* op =
-      TableId::kind_of(id) == IdKind::kBatch ? batches_.first_request(id) : requests_.find(id);
+  const CoordinatedOp* op = requests_.find(id);
   return op == nullptr ? nullptr : &op->origin;
 }
 
 bool Coordinator::is_writing(uint16_t partition) const {
-  return batches_.is_writing(partition) || requests_.any_of([partition](const CoordinatedOp& op) {
+  return requests_.any_of([partition](const CoordinatedOp& op) {
     return op.written && op.key.partition() == partition;
   });
 }
 
 bool Coordinator::any_modified_key(const std::function<bool(const KeyRef&)>& holds) const {
   return requests_.any_of([&holds](const CoordinatedOp& op) {
-    return op.stage == CoordinatedOp::Stage::kModifying && holds(op.key.ref());
+    return op.stage == CoordinatedOp::Stage::kAtLeader && holds(op.key.ref());
   });
 }
 

@@ -5,7 +5,6 @@
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/cut_writes.h"
-#include "replication/coordinator/modify_batches.h"
 #include "replication/coordinator/own_state.h"
 #include "replication/coordinator/placing.h"
 #include "replication/coordinator/quorums.h"
@@ -22,8 +21,8 @@ namespace kindred {
 /// and hands it to the part for its kind (docs/design/requests.md).
 class Coordinator : private RequestRunner {
  public:
-  Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, LookTurns& turns,
-              Proposals& proposals, CatchUps& catch_ups);
+  Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups,
+              Leadership& leadership);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 
@@ -36,7 +35,6 @@ class Coordinator : private RequestRunner {
     placing_.on_reply(from, reply, now);
   }
   void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
-  ModifyBatches& batches() { return batches_; }
   void on_peer_up(Now now) { cut_writes_.queues().place_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Requests that wait for it go elsewhere, where this node ShardCore::gives_way().
@@ -45,25 +43,27 @@ class Coordinator : private RequestRunner {
   void on_new_cluster(Now now);
   /// Keys may be of other partitions than before. Comes before on_new_cluster().
   void on_new_partitions();
-  /// Begins the requests whose turn has come: of woken clients, and those that were held in their
-  /// lines. True where there were any.
+  /// Begins the held requests whose turn has come. Returns whether there were any.
   bool begin_woken(Now now);
-  bool may_have_woken() { return !core_.woken_tries.empty() || requests_.lines().has_woken(); }
+  bool may_have_woken() { return requests_.lines().has_woken(); }
   void tick(Now now);
-  bool idle() const { return requests_.size() == 0 && batches_.idle() && cut_writes_.idle(); }
+  bool idle() const { return requests_.size() == 0 && cut_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
   /// Who asked for what goes by this id; null where nothing does any more. Good until the next
   /// step.
   const Origin* origin_of(uint64_t id);
   /// Whether a write of the partition that is stored here may have to be sent again.
   bool is_writing(uint16_t partition) const;
-  /// Whether it holds for the first key of a read-modify-write that runs here.
+  /// Whether it holds for the first key of a request that this node has sent to a leader.
   bool any_modified_key(const std::function<bool(const KeyRef&)>& holds) const;
 
  private:
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
+  void wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries);
+  void begin(CoordinatedOp& op, const Operation& operation, Now now);
+  void place_anew(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   void begin_modify(CoordinatedOp& op, const Operation& operation, Now now);
   void take_epoch(CoordinatedOp& op, Now now);
@@ -74,13 +74,13 @@ class Coordinator : private RequestRunner {
   ShardCore& core_;
   Requests requests_;
   Quorums quorums_;
+  LeaderRequests leader_;
   Placing placing_;
   OwnState own_;
   ReadRepairs repairs_;
   Reads reads_;
   Writes writes_;
   CutWrites cut_writes_;
-  ModifyBatches batches_;
 };
 
 }  // namespace kindred

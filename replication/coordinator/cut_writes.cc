@@ -139,7 +139,7 @@ void CutWrites::write_over_read(CoordinatedOp& op, Now now) {
                   });
 }
 
-/// No look protects it: what comes beside it may be hidden, as beside a SET.
+/// No leader orders this write, so it may hide a concurrent one, as a SET may.
 void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   if (op.read.clean < parts_.own.admitted(op)) {
     parts_.requests.renew(op);
@@ -230,14 +230,13 @@ bool CutWrites::give_dot(CoordinatedOp& op, Mutation mutation, State& state, Now
     return false;
   }
   const Stamp stamps = stamps_of(mutation.elements) + 1;  // one for an end that has to be moved
-  const Stamp above =
-      std::max({state.highest_stamp(), parts_.own.told_stamp(op), lowest_stamp(mutation.elements)});
+  const Stamp above = std::max({state.highest_stamp(), parts_.own.log_ack(op, 0).highest.stamp,
+                                lowest_stamp(mutation.elements)});
   const Stamp stamp = core_.stamp(now, op.key.partition(), state, above + stamps);
   if (stamp == 0 || ~stamp < state.siblings.size()) {  // an expiry takes a stamp a sibling
     parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
     return false;
   }
-  static_cast<void>(parts_.own.pass_own_proposal(op, /*may_wait=*/false));
   const ActorId actor = parts_.own.actor_to_write(op);
   write.has_version = false;
   if (mutation.effect == Mutation::Effect::kKeepSiblings) {

@@ -8,16 +8,18 @@ namespace {
 
 /// Whether `op` may leave for `node` while the one before it is not answered.
 bool may_follow_in_line(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node,
-                        Now now) {
+                        bool may_overlap, Now now) {
+  if (node == LinePlace::kLeader || before.line.runs_at == LinePlace::kLeader) {
+    return before.line.runs_at == node && before.key.partition() == op.key.partition();
+  }
   if (!before.line.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
     return false;
   }
   if (is_read(op.kind)) {
     return true;
   }
-  return (op.kind == OpKind::kSet || op.kind == OpKind::kModify) &&
-         ((before.line.runs_at == node && before.line.left_us == now.mono_us) ||
-          KINDRED_BUG(follower_goes_its_own_way));
+  return (may_overlap && before.line.runs_at == node && before.line.left_us == now.mono_us) ||
+         KINDRED_BUG(follower_goes_its_own_way);
 }
 
 /// Of a write that was taken back: those that left with it have to be back, too.
@@ -37,10 +39,10 @@ KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
 }  // namespace
 
 [[gnu::noinline]] KeyLines::Turn KeyLines::turn_among_others(CoordinatedOp& op, NodeId node,
-                                                             Now now) {
+                                                             bool may_overlap, Now now) {
   take_back(op);
   const CoordinatedOp* before = op.line.before;
-  const Turn turn = before == nullptr || may_follow_in_line(*before, op, node, now)
+  const Turn turn = before == nullptr || may_follow_in_line(*before, op, node, may_overlap, now)
                         ? (is_read(op.kind) ? Turn::kNow : turn_by_followers(op))
                         : Turn::kLater;
   if (turn == Turn::kNow) {
@@ -51,7 +53,7 @@ KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
 
 /// Reads have no order among each other, so one that is asked anew holds up no other.
 void KeyLines::take_back(CoordinatedOp& op) {
-  if (op.line.is_under_way() && !is_read(op.kind)) {
+  if (op.line.is_under_way() && (!is_read(op.kind) || op.line.runs_at == LinePlace::kLeader)) {
     op.line.runs_at = 0;
     wake_first_of(op.line.before);
   }

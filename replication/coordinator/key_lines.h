@@ -8,10 +8,10 @@
 
 namespace kindred {
 
-/// Keeps the order of a pipeline (docs/design/requests.md). One connection's unanswered requests on
-/// one key stand in a line. Like requests that leave for one node in one turn travel in one frame,
-/// and that node keeps their order. Any other is held until those before it are answered.
-/// One shard's, on its thread. Requests without a connection stand in no line, and are never held.
+/// Keeps the order of a pipeline (docs/design/leader.md). A connection's unanswered requests on one
+/// partition form a queue. Requests for the leader overlap, because the leader keeps their order,
+/// and so do reads. Most others are held until their predecessors are answered. Requests without a
+/// connection are never held.
 class KeyLines {
  public:
   enum class Turn : uint8_t {
@@ -20,17 +20,13 @@ class KeyLines {
     kNever,  // one behind it may have taken effect
   };
 
-  /// Brings near what enter() will look at.
-  void prefetch(uint64_t hash, ConnectionId connection) const {
-    __builtin_prefetch(&buckets_[bucket_of(hash, connection)], 1);
-  }
   /// At the end of its line. It has to leave() before it is freed.
-  void enter(CoordinatedOp& op) {
+  void enter(CoordinatedOp& op, uint16_t partition) {
     const ConnectionId connection = op.origin.connection;
     if (connection == kNoConnection) {
       return;
     }
-    op.line = {.connection = connection};
+    op.line = {.connection = connection, .partition = partition};
     CoordinatedOp*& last = last_of(op);
     if (last != nullptr) [[unlikely]] {
       op.line.before = last;
@@ -41,8 +37,10 @@ class KeyLines {
   }
 
   /// Whether it may be run by `node`, which may be this one. After kNow it counts as under way.
-  [[nodiscard]] Turn take_turn(CoordinatedOp& op, NodeId node, Now now) {
-    const Turn turn = op.line.is_alone() ? Turn::kNow : turn_among_others(op, node, now);
+  /// With `may_overlap`, a write may follow a like one that left for the same node in this turn.
+  [[nodiscard]] Turn take_turn(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
+    const Turn turn =
+        op.line.is_alone() ? Turn::kNow : turn_among_others(op, node, may_overlap, now);
     if (turn == Turn::kNow) [[likely]] {
       op.line.runs_at = node;
       op.line.left_us = now.mono_us;
@@ -72,23 +70,22 @@ class KeyLines {
  private:
   static constexpr size_t kBuckets = 2048;
 
-  static size_t bucket_of(uint64_t hash, ConnectionId connection) {
+  static size_t bucket_of(uint16_t partition, ConnectionId connection) {
     constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // Fibonacci hashing
-    return (hash + (connection * kSpread >> 48)) % kBuckets;
+    return (partition + (connection * kSpread >> 48)) % kBuckets;
   }
-  /// Where the last of the request's line is noted; null is there if it has no line. Keys with one
-  /// hash share a line, which costs a wait.
+  /// Where the last of the request's line is noted; null is there if it has no line.
   CoordinatedOp*& last_of(const CoordinatedOp& op) {
-    const uint64_t hash = op.key.hash();
+    const uint16_t partition = op.line.partition;
     const ConnectionId connection = op.line.connection;
-    CoordinatedOp** last = &buckets_[bucket_of(hash, connection)];
+    CoordinatedOp** last = &buckets_[bucket_of(partition, connection)];
     while (*last != nullptr &&
-           ((*last)->line.connection != connection || (*last)->key.hash() != hash)) {
+           ((*last)->line.connection != connection || (*last)->line.partition != partition)) {
       last = &(*last)->line.next_line;
     }
     return *last;
   }
-  Turn turn_among_others(CoordinatedOp& op, NodeId node, Now now);
+  Turn turn_among_others(CoordinatedOp& op, NodeId node, bool may_overlap, Now now);
   void leave_others(CoordinatedOp& op);
   void wake(const CoordinatedOp* op);
   void wake_first_of(const CoordinatedOp* op);

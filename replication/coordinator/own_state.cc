@@ -84,19 +84,6 @@ ActorId OwnState::actor(const CoordinatedOp& op) const {
   return op.home == 0 ? core_.copies.at(op.key.partition()).actor : core_.hints.actor(ref(op));
 }
 
-[[gnu::noinline]] bool OwnState::pass_own_proposal(const CoordinatedOp& op, bool may_wait) {
-  ActorId& own = core_.copies.at(op.key.partition()).actor;
-  const GuardedKeys::Guard* guard = op.home == 0 ? core_.guarded.find(op.key.hash(), own) : nullptr;
-  if (guard == nullptr || KINDRED_BUG(write_covers_own_proposal)) {
-    return true;
-  }
-  if (may_wait && !guard->is_overdue) {
-    return false;
-  }
-  own = successor_of(own);
-  return true;
-}
-
 ActorId OwnState::actor_to_write(const CoordinatedOp& op) {
   ActorId own = actor(op);
   if (own == 0) {

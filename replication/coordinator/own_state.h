@@ -64,14 +64,13 @@ class OwnState {
   ActorId actor(const CoordinatedOp& op) const;
   /// The same for a write that begins: a hint gets one if it has none.
   ActorId actor_to_write(const CoordinatedOp& op);
-  /// A transaction of this node on the key may still be voted on. A write under the same actor
-  /// would cover its dot, and so drop its versions. False: wait, the vote will end soon. Where it
-  /// is overdue, or the write can't wait, the copy takes a new actor.
-  [[nodiscard]] bool pass_own_proposal(const CoordinatedOp& op, bool may_wait);
-  /// A dot above this was never told of: a plain write goes above what this copy was told of writes
-  /// to come.
-  Stamp told_stamp(const CoordinatedOp& op) const {
-    return op.home == 0 ? core_.told(op.key.ref()).stamp : 0;
+  /// What the partition's log adds to this replica's acknowledgement of a write up to `written`.
+  ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
+    ReplicateAck ack;
+    if (op.home == 0) {
+      core_.logs->annotate(op.key.ref(), written, &ack);
+    }
+    return ack;
   }
   /// What to say of the state in messages.
   Rounds rounds(const CoordinatedOp& op) const {

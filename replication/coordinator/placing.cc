@@ -4,27 +4,13 @@
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
-#include "replication/types/transaction.h"
 
 namespace kindred {
 
 namespace {
 
-/// For so long a silent owner is taken to be busy with a key.
-constexpr uint64_t kBusyUs = 500'000;
-/// For so long a read-modify-write waits for an owner that goes by an earlier epoch.
-constexpr uint64_t kCatchUpUs = 250'000;
 /// Work on a large record is told of several times within this.
 constexpr uint64_t kLargeSilenceUs = 250'000;
-
-/// Whether a read-modify-write is of one key, small, and needs no place in the first owner's queue.
-bool suits_a_loan(const Operation& operation) {
-  return operation.value.size() < kLargeValueBytes && operation.quorum.as_configured() &&
-         operation.turn() == 0 && !operation.will_try_again() &&
-         !operation.has_flag(op_flag::kBehindOthers) &&
-         (operation.modification != Modification::kTransaction ||
-          program_key_count(operation.value.bytes()) == 1);
-}
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
@@ -45,7 +31,7 @@ bool Placing::cannot_keep(const CoordinatedOp& op) const {
   return writes && !core_.takes_writes();
 }
 
-bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
+bool Placing::runs_here(const CoordinatedOp& op) const {
   if (cannot_keep(op) || has_tried(op, core_.self)) {
     return false;
   }
@@ -61,81 +47,18 @@ bool Placing::runs_here(const CoordinatedOp& op, Now now) const {
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
   }
-  if (op.kind != OpKind::kModify) {
-    return core_.large_keys.empty() || !is_of_large(op, now) || op.origin.passed_on() ||
-           is_first_choice(op);
-  }
-  return core_.shared_skills(partition).looks && (op.origin.passed_on() || is_first_choice(op));
+  // An atomic request gets here if this node has no leader. Another replica may still reach one.
+  return op.kind != OpKind::kModify ||
+         (op.goes_on_in_cuts && (op.origin.passed_on() || is_first_choice(op)));
 }
 
-/// Whether it runs here though another owner is the first, as long as that one lends the key. Only
-/// where all is well, and the two of them are a quorum.
-bool Placing::may_borrow(const CoordinatedOp& op, const Operation& operation, Now now) const {
-  if (op.kind != OpKind::kModify || op.loan != CoordinatedOp::Loan::kNone || !op.tried.empty() ||
-      !core_.config.borrows_keys || !suits_a_loan(operation)) {
-    return false;
-  }
-  const uint16_t partition = op.key.partition();
-  const bool is_well = core_.serves(partition) && core_.takes_writes() && !core_.yields &&
-                       !core_.is_moving(partition) && core_.silent.empty() &&
-                       core_.owners_up(partition) == core_.copies_of(partition) &&
-                       core_.shared_skills(partition).has_all();
-  const CoordinatedOp* before = op.line.before;
-  return is_well && op.quorum.modify_read == 2 && op.quorum.write.needed <= 2 &&
-         loan_pauses_.allows(op.key.hash(), core_.owners(partition).front(), now) &&
-         (before == nullptr || before->stage != CoordinatedOp::Stage::kElsewhere) &&
-         core_.large_keys.find(op.key.ref()) == nullptr;
-}
-
-void Placing::place_without_loan(CoordinatedOp& op, Now now) {
-  op.loan = CoordinatedOp::Loan::kFailed;
-  --core_.metrics.coordinated_writes;  // whoever runs it now counts it
-  place_again(op, now);
-}
-
-/// Requests on a large collection go where its changes are made. Only there copies agree as long as
-/// it is written: elsewhere reads would have to catch up all the time. A snapshot is taken here, as
-/// it can't be sent.
-[[gnu::noinline]] bool Placing::is_of_large(const CoordinatedOp& op, Now now) const {
-  constexpr uint64_t kWrittenLatelyMs = 100;
-  const Collection* large = core_.large_keys.find(op.key.ref());
-  if (large == nullptr) [[likely]] {
-    return false;
-  }
-  if (op.kind != OpKind::kRead) {
-    return op.kind == OpKind::kSet || op.kind == OpKind::kPut || op.kind == OpKind::kRemove;
-  }
-  const bool is_at_rest =
-      stamp_unix_ms(large->head().highest_stamp()) + kWrittenLatelyMs < now.cluster_ms &&
-      core_.sends_differences(core_.owners(op.key.partition()).front());
-  return op.quorum.read.needed > 1 && (op.flags & op_flag::kTakesSnapshot) == 0 && !is_at_rest;
-}
-
-/// A long batch of one key looks like silence. Writes that went elsewhere then would overtake it,
-/// and outrun it: so they follow it for a while.
-bool Placing::is_avoided(const CoordinatedOp& op, NodeId node) const {
-  if (!core_.silent.contains(node)) [[likely]] {
-    return false;
-  }
-  const auto busy = busy_.find(op.key.hash());
-  return op.kind != OpKind::kModify || busy == busy_.end() || busy->second.node != node ||
-         op.started_us >= busy->second.since_us + kBusyUs;
-}
-
-void Placing::tick(Now now) {
-  // Not before those that followed have lost their patience, or it would begin anew.
-  std::erase_if(
-      busy_, [now](const auto& one) { return now.mono_us >= one.second.since_us + 2 * kBusyUs; });
-}
-
-/// Any owner may run a read-modify-write; but those that meet at one node share a batch, and don't
-/// outrun each other. So all go to the first owner that is well.
+/// Leaderless writes go to the first healthy replica, where they see each other.
 [[gnu::noinline]] bool Placing::is_first_choice(const CoordinatedOp& op) const {
   for (const NodeId node : core_.owners(op.key.partition())) {
     if (node == core_.self) {
       return true;
     }
-    if (core_.is_up(node) && !is_avoided(op, node) && !has_tried(op, node)) {
+    if (core_.is_up(node) && !core_.silent.contains(node) && !has_tried(op, node)) {
       return false;
     }
   }
@@ -145,27 +68,16 @@ void Placing::tick(Now now) {
 /// The next owner to pass the request to, those that are silent last; 0: none.
 [[gnu::noinline]] NodeId Placing::next_candidate(const CoordinatedOp& op) const {
   NodeId silent = 0;
-  const bool needs_old =
-      op.kind == OpKind::kModify && !core_.shared_skills(op.key.partition()).looks;
   for (const NodeId node : core_.owners(op.key.partition())) {
-    if (node == core_.self || !core_.is_up(node) || has_tried(op, node) ||
-        (needs_old && core_.skills_of(node).looks)) {
+    if (node == core_.self || !core_.is_up(node) || has_tried(op, node)) {
       continue;
     }
-    if (!is_avoided(op, node)) {
+    if (!core_.silent.contains(node)) {
       return node;
     }
     silent = silent != 0 ? silent : node;
   }
   return silent;
-}
-
-/// While versions mix, nodes may disagree for a moment whether an owner of the version before is
-/// up: then each leaves its read-modify-writes to another.
-bool Placing::may_be_disputed(const CoordinatedOp& op, Now now) const {
-  constexpr uint64_t kAgreementUs = 500'000;
-  return op.kind == OpKind::kModify && !op.tried.empty() && !has_tried(op, core_.self) &&
-         core_.has_older_holder(op.key.partition()) && now.mono_us < op.started_us + kAgreementUs;
 }
 
 /// Whether a fallback may run the request where no whole primary is in reach.
@@ -200,7 +112,11 @@ void Placing::stand_in(CoordinatedOp& op, const Operation& operation, Now now) {
 }
 
 void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (!runs_here(op, now)) [[unlikely]] {
+  if (leader_.takes(op, operation, now)) [[unlikely]] {
+    if (take_turn(op, operation, LinePlace::kLeader, now)) {
+      leader_.submit(op, operation, now);
+    }
+  } else if (!runs_here(op)) [[unlikely]] {
     place_elsewhere(op, operation, now);
   } else if (take_turn(op, operation, core_.self, now)) [[likely]] {
     runner_.run(op, operation, now);
@@ -209,7 +125,8 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
 
 /// False where its line does not let `node` run it now: it is held, or has failed.
 bool Placing::take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
-  const KeyLines::Turn turn = requests_.lines().take_turn(op, node, now);
+  const bool may_overlap = op.line.before != nullptr && leader_.may_overlap(op, node);
+  const KeyLines::Turn turn = requests_.lines().take_turn(op, node, may_overlap, now);
   if (turn == KeyLines::Turn::kLater) [[unlikely]] {
     op.keep(operation);
     op.stage = CoordinatedOp::Stage::kHeld;
@@ -247,19 +164,9 @@ void Placing::place_woken(Now now) {
     requests_.free(op);
     return requests_.refuse(origin);
   }
-  if (may_borrow(op, operation, now)) {
-    if (take_turn(op, operation, core_.self, now)) {
-      op.loan = CoordinatedOp::Loan::kWanted;
-      runner_.run(op, operation, now);
-    }
-    return;
-  }
   requests_.lines().take_back(op);
   NodeId to = next_candidate(op);
   if (to == 0 && op.was_refused_by_epoch) {
-    return delay(op, now);
-  }
-  if (to == 0 && may_be_disputed(op, now)) {
     return delay(op, now);
   }
   const bool as_fallback = to == 0 && may_stand_in(op);
@@ -273,7 +180,10 @@ void Placing::place_woken(Now now) {
     return requests_.fail(op, core_.storage_error(), 0, 0, now);
   }
   if (to == 0) {
-    const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed : op.quorum.write.needed;
+    const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed
+                           : op.kind == OpKind::kModify && !op.goes_on_in_cuts
+                               ? leader_.replicas_needed(op)
+                               : op.quorum.write.needed;
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, core_.owners_up(op.key.partition()),
                           now);
   }
@@ -294,6 +204,16 @@ void Placing::place_woken(Now now) {
     op.operation.quorum = op.spec;
   }
   place(op, op.operation, now);
+}
+
+[[gnu::noinline]] bool Placing::divert_to_leader(CoordinatedOp& op, Now now) {
+  if (op.home != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
+    return false;
+  }
+  --(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
+  op.needs_leader = true;
+  place_again(op, now);
+  return true;
 }
 
 [[gnu::noinline]] void Placing::leave(CoordinatedOp& op, Now now) {
@@ -324,10 +244,9 @@ void Placing::pass_on(CoordinatedOp& op, const Operation& operation, NodeId to, 
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.set_passed_on_ms(now.cluster_ms);
-    if (op.operation.has_flag(op_flag::kWantState) && !core_.skills_of(to).many_keys) {
-      op.operation.flags &=
-          ~op_flag::kWithoutValues;  // an older node would leave elements out, too
-    }
+  } else if (op.kind == OpKind::kSet) {
+    op.fence = as_fallback ? 0 : leader_.fence_for(op, now);
+    op.operation.integer = static_cast<int64_t>(op.fence);
   }
   op.tried.push_back(to);
   be_patient(op, now);
@@ -355,18 +274,15 @@ void Placing::lose_patience(CoordinatedOp& op, Now now) {
   if (now.mono_us < op.passed_on_us + SilentPeers::kPatienceUs) {
     return;  // the node asked before it had refused
   }
-  if (const auto queued = queued_us_.find(op.tried.back());
-      op.kind == OpKind::kModify && queued != queued_us_.end() &&
-      now.mono_us < queued->second + SilentPeers::kPatienceUs) {
-    return be_patient(op, now);
-  }
   if (const uint64_t moved_us = core_.large.moved_us(op.key.hash());
       moved_us != 0 && now.mono_us < moved_us + kLargeSilenceUs) {
     return be_patient(op, now);  // it works on a large record of the key
   }
   core_.silent.add(op.tried.back(), now);
-  if (op.operation.modification == Modification::kElements) {
-    busy_.try_emplace(op.key.hash(), Busy{op.tried.back(), now.mono_us});
+  if (op.fence != 0 && !KINDRED_BUG(silent_peer_loses_writes)) {
+    return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
+               ? requests_.wake_at(op, now.mono_us + 1)
+               : on_lost(op, now);
   }
   // A read can be asked of another; a write may be under way there.
   const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
@@ -379,6 +295,9 @@ void Placing::lose_patience(CoordinatedOp& op, Now now) {
 void Placing::on_lost(CoordinatedOp& op, Now now) {
   if (is_read(op.kind)) {
     return place(op, op.operation, now);
+  }
+  if (op.fence != 0 && leader_.is_available(op, now)) {
+    return leader_.take_over(op, {}, 0, now);
   }
   requests_.fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
 }
@@ -416,19 +335,10 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       core_.ports.document_wanted(from);
       return delay(*op, now);
     case PassOnStatus::kBehind:
-      // It has the document in a moment. A second owner would outrun what it is writing.
-      if (op->kind == OpKind::kModify && !KINDRED_BUG(first_owner_passed_over) &&
-          now.mono_us <
-              std::min(op->started_us + kCatchUpUs, (op->started_us + op->deadline_us) / 2)) {
-        return delay(*op, now);
-      }
       op->was_refused_by_epoch = true;  // another node may go by this one's epoch
       [[fallthrough]];
     case PassOnStatus::kRefused:
       return place(*op, op->operation, now);
-    case PassOnStatus::kQueued:
-      queued_us_[from] = now.mono_us;
-      return;
     case PassOnStatus::kDone:
     case PassOnStatus::kOverloaded:
       break;
@@ -444,39 +354,22 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       report.state.own();
     }
   }
-  if (!busy_.empty() && op->kind == OpKind::kModify) [[unlikely]] {
-    if (const auto busy = busy_.find(op->key.hash());
-        busy != busy_.end() && busy->second.node == from) {
-      busy->second.since_us = now.mono_us;
-    }
-  }
-  if (outcome.is_answered && op->kind == OpKind::kRead &&
-      (op->flags & (op_flag::kTakesSnapshot | op_flag::kWithoutValues)) ==
-          op_flag::kTakesSnapshot) {
-    return end_with_mirror(*op, from, std::move(outcome), now);
+  if (op->fence != 0 && outcome.code == OutcomeCode::kOk && !outcome.applied) {
+    return take_back_set(*op, outcome, now);
   }
   requests_.end(*op, std::move(outcome), now);
 }
 
-/// The owner's copy has what a quorum showed, now and later.
-void Placing::end_with_mirror(CoordinatedOp& op, NodeId owner, Outcome&& outcome, Now now) {
-  if (const Collection* mirror = core_.mirrors.find(op.key.ref());
-      mirror != nullptr && (mirror->digest() == static_cast<Digest>(outcome.integer) ||
-                            KINDRED_BUG(stale_mirror_read))) {
-    outcome.snapshot = std::make_shared<const Collection>(*mirror);
-    return requests_.end(op, std::move(outcome), now);
+/// The coordinator could not finish a SET below its fence. It has written a first version, or
+/// nothing.
+[[gnu::noinline]] void Placing::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
+  if (!outcome.dot.is_zero()) {
+    return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
   }
-  op.passed_on_us = op.deadline_us;  // the owner has answered, so no other is asked
-  catch_ups_.mirror(op.key.ref(), owner, now,
-                    [this, id = op.id, outcome](const CaughtUp& result, Now later) mutable {
-                      CoordinatedOp* waited = requests_.find(id);
-                      if (waited == nullptr || waited->stage != CoordinatedOp::Stage::kElsewhere) {
-                        return;
-                      }
-                      outcome.snapshot = result.mirror;
-                      result.ok&& result.counts ? requests_.end(*waited, std::move(outcome), later)
-                                                : delay(*waited, later);
-                    });
+  op.needs_leader = true;
+  op.operation.integer = 0;
+  op.tried.clear();
+  place_again(op, now);
 }
 
 }  // namespace kindred

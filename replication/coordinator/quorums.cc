@@ -14,7 +14,7 @@ void keep_meeting(const QuorumSpec& asked, const QuorumDefaults& configured, uin
     return;
   }
   if (asked.r == QuorumSpec::kAsConfigured && configured.read + configured.write > wanted) {
-    resolved->read.needed = std::max(resolved->read.needed, resolved->modify_read);
+    resolved->read.needed = std::max(resolved->read.needed, resolved->overlapping_read);
   }
   if (asked.w == QuorumSpec::kAsConfigured && 2U * configured.write > wanted) {
     const auto majority = static_cast<uint8_t>(std::min<size_t>(length, replicas / 2 + 1));
@@ -65,7 +65,6 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
     special_ = resolve(spec, key, keyspace, copies);
     special_.write = of_old.write;
     special_.write_new = of_new.write;
-    special_.modify_read_new = of_new.modify_read;
     if (special_.error == RuleError::kNone) {
       const ResolvedQuorum& refusing = of_old.error != RuleError::kNone ? of_old : of_new;
       special_.error = refusing.error;

@@ -36,9 +36,7 @@ bool waits_for(const ReadState& read, ReadState::Asked::Status status) {
 
 QuorumRule Reads::rule_of(const Op& op) const {
   QuorumRule rule = op.quorum.read;
-  if (op.kind == OpKind::kModify) {
-    rule.needed = op.quorum.modify_read;
-  } else if (op.kind == OpKind::kReadLocal) {
+  if (op.kind == OpKind::kReadLocal) {
     rule = QuorumRule{};
   } else if (op.kind == OpKind::kExplain) {
     rule.needed = static_cast<uint8_t>(core_.holders(op.key.partition()).size());
@@ -90,10 +88,12 @@ void Reads::take_own(Op& op, const State& state, Now now) {
     read.merged = state;
   }
   read.merged.own();
+  if (!core_.takes_writes()) [[unlikely]] {
+    core_.logs->merge_stranded(op.key.ref(), &read.merged);
+  }
   read.clean = op.home == 0 ? core_.rounds(op.key.partition()).clean : read.merged.round;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, read.merged.never_written()));
-  note_ends(op, now);
   if (op.home == 0 && read.rule.needed <= 1 && read.rule.primary <= 1 &&
       op.kind != OpKind::kExplain) {
     return complete(op, now);
@@ -106,12 +106,27 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   ask_others(op, now);
 }
 
-void Reads::note_ends(Op& op, Now now) {
-  for (const Sibling& sibling : op.read.merged.siblings) {
-    if (sibling.expire_at_ms != 0) {
-      note_end(op, sibling.expire_at_ms, now);
-    }
+/// A leader with a slower clock, or with an uncommitted entry, may still extend the TTL of such a
+/// key. A reader that saw it as expired would then see it return.
+bool Reads::has_just_expired(const Op& op, Now now) const {
+  const auto is_recent = [&](const Sibling& sibling) {
+    return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
+  };
+  const Collection* large =
+      op.read.answer != nullptr ? core_.large_keys.find(op.key.ref()) : nullptr;
+  return large != nullptr ? std::ranges::any_of(large->ends(),
+                                                [&](const Sibling* end) { return is_recent(*end); })
+                          : std::ranges::any_of(op.read.merged.siblings, is_recent);
+}
+
+[[gnu::noinline]] bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
+  if (at_ms > std::max(now.cluster_ms, op.read.passed_on_ms) ||
+      KINDRED_BUG(expired_read_skips_leader)) {
+    return false;
   }
+  const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
+  return now.cluster_ms < at_ms + (may_have_entry ? core_.config.request_timeout_ms
+                                                  : 2 * core_.config.clock_error_ms);
 }
 
 void Reads::ask_others(Op& op, Now now) {
@@ -172,9 +187,6 @@ void Reads::ask(Op& op, Asked& asked) {
   fetch.full_state = asked.full_state;
   fetch.unless_large = asked.full_state && may_catch_up(op, asked);
   fetch.from_hints = asked.is_fallback;
-  if (op.read.ended_ms != 0 && core_.skills_of(asked.node).proposals) [[unlikely]] {
-    fetch.ended_ms = op.read.ended_ms;
-  }
   core_.ports.send(asked.node, fetch);
 }
 
@@ -281,8 +293,9 @@ void Reads::on_due(Op& op, Now now) {
       read.phase == Phase::kAsking) {
     return parts_.requests.fail(*op, OutcomeCode::kNoQuorumRead, read.rule.needed, 0, now);
   }
-  if (reply.status == FetchStatus::kOk && reply.rounds.clean < parts_.own.admitted(*op)) {
-    // It may show what has been reaped since; the node learns of it by the next write.
+  if (reply.status == FetchStatus::kOk && (reply.rounds.clean < parts_.own.admitted(*op) ||
+                                           (reply.is_undecided && !fall_back(core_, *op)))) {
+    // The answer may show data that has been reaped, or lack an acknowledged log entry.
     asked->status = Asked::Status::kFailed;
     ask_next(*op);
     return judge(*op, now);
@@ -298,9 +311,7 @@ void Reads::on_due(Op& op, Now now) {
     read.acks.add(ack_of(*op, *asked));
   } else if (refused_by_epoch && read.phase == Phase::kAsking && op->kind != OpKind::kExplain) {
     asked->status = Asked::Status::kRefused;
-    if (read.ended_ms == 0 || now.mono_us > read.asked_us + ToldStamps::kPatienceUs) {
-      ask_next(*op);  // else it awaits a write that the next one knows nothing of
-    }
+    ask_next(*op);
     parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
   } else if (reply.status != FetchStatus::kOk) {
     asked->status = Asked::Status::kFailed;
@@ -438,6 +449,9 @@ void Reads::judge(Op& op, Now now) {
   if (op.kind == OpKind::kModify || op.write.covers_read) {
     return parts_.runner.write_over_read(op, now);
   }
+  if (has_just_expired(op, now) && parts_.placing.divert_to_leader(op, now)) [[unlikely]] {
+    return;
+  }
   parts_.requests.lines().leave(op);
   ReadState& read = op.read;
   if (read.answer != nullptr) [[unlikely]] {
@@ -445,14 +459,13 @@ void Reads::judge(Op& op, Now now) {
     answer.strict = is_strictly_met(read.acks, read.rule);
     return parts_.requests.end(op, std::move(answer), now);
   }
-  note_ends(op, now);
   if (!is_told_as_read(op.flags, read.merged) && op.turn == nullptr &&
       is_slow_to_tell(question_of(op, now), read.merged) && core_.large.runs_aside()) [[unlikely]] {
     answer_aside(op, now);
     return waits_for(read, Asked::Status::kWaiting) ? void() : end(op, now);
   }
   Outcome outcome;
-  outcome.strict = is_strictly_met(read.acks, read.rule);
+  outcome.strict = is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
   const bool waits = waits_for(read, Asked::Status::kWaiting);
   if (!read.differs && !waits) {
     if (op.flags != 0 || op.origin.passed_on()) {

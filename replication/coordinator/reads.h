@@ -5,10 +5,10 @@
 #include "replication/coordinator/placing.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read_repair.h"
-#include "replication/coordinator/read_telling.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/catch_ups.h"
+#include "replication/types/read_telling.h"
 
 namespace kindred {
 
@@ -48,8 +48,8 @@ class Reads {
   QuorumRule rule_of(const Op& op) const;
   void take_own(Op& op, const State& state, Now now);
   void ask_others(Op& op, Now now);
-  void note_ends(Op& op, Now now);
-  void note_end(Op& op, uint64_t at_ms, Now now);
+  bool has_just_expired(const Op& op, Now now) const;
+  bool is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const;
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);
   bool ask_fallback(Op& op);

@@ -5,33 +5,20 @@
 
 #include "replication/coordinator/reads.h"
 #include "replication/types/excerpt.h"
-#include "replication/types/transaction.h"
+#include "replication/types/fingerprint.h"
 
 namespace kindred {
 
 namespace {
 
-/// A collection of less than so many times ShardConfig::large_elements_min is sent in one trip.
-constexpr size_t kMirroredTimes = 4;
-
-std::optional<Outcome> large_answer_of(const ShardCore& core, const CoordinatedOp& op,
-                                       const Collection& large, Now now) {
+std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection& large, Now now) {
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
-  if (wants_state && (op.flags & op_flag::kTakesSnapshot) != 0) {
+  if (wants_state && (op.flags & op_flag::kWantFingerprint) != 0) {
     Outcome outcome;
     outcome.state = large.head();
-    if (!op.origin.passed_on()) {
-      outcome.snapshot = std::make_shared<const Collection>(large);
-      return outcome;
-    }
-    if (large.size() >= kMirroredTimes * core.config.large_elements_min &&
-        core.sends_differences(op.origin.passer)) {
-      const bool is_watch = (op.flags & op_flag::kWithoutValues) != 0;
-      outcome.is_answered = true;
-      outcome.integer =
-          static_cast<int64_t>(is_watch ? witness(large, now.cluster_ms) : large.digest());
-      return outcome;
-    }
+    outcome.is_answered = true;
+    outcome.integer = static_cast<int64_t>(witness(large, now.cluster_ms));
+    return outcome;
   }
   const bool is_question = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
   return read_collection(large, op.flags,
@@ -51,12 +38,13 @@ std::optional<Outcome> large_answer_of(const ShardCore& core, const CoordinatedO
     ask_of_large(op, *lone, now);
     return true;
   }
-  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states;
+  const bool may_differ = op.kind != OpKind::kRead || op.home != 0 || op.read.wants_full_states ||
+                          core_.is_stranded(op.key.ref());
   const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
   }
-  auto answer = large_answer_of(core_, op, *large, now);
+  auto answer = large_answer_of(op, *large, now);
   if (!answer) {
     return false;
   }
@@ -70,9 +58,6 @@ void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
   read.clean = core_.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  for (const Sibling* end : large.ends()) {
-    note_end(op, end->expire_at_ms, now);
-  }
   if (read.rule.needed <= 1 && read.rule.primary <= 1) {
     complete(op, now);
   } else {
@@ -138,7 +123,7 @@ bool Reads::is_as_answered(const Op& op) {
 /// Else full states are merged, which takes no room on the disk.
 [[gnu::noinline]] bool Reads::may_catch_up(const Op& op, const Asked& asked) const {
   return op.kind != OpKind::kExplain && op.home == 0 && !asked.is_fallback &&
-         !op.read.wants_full_states && core_.takes_writes() && core_.sends_differences(asked.node);
+         !op.read.wants_full_states && core_.takes_writes();
 }
 
 /// The other copy differs. False where neither is known to be a large collection.
@@ -196,10 +181,9 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
   begin(*op, now);
 }
 
-/// Not where they have to be told of an end.
 [[gnu::noinline]] void Reads::count_caught_up(Op& op) {
   ReadState& read = op.read;
-  for (size_t i = 0; i < read.caught_up.size() && read.ended_ms == 0; ++i) {
+  for (size_t i = 0; i < read.caught_up.size(); ++i) {
     read.asked.push_back(
         {.node = read.caught_up[i], .status = Asked::Status::kDone, .digest = read.local_digest});
     read.acks.add(ack_of(op, read.asked.back()));

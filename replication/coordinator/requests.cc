@@ -57,6 +57,7 @@ void Requests::answer(const Origin& origin, CutTurn* turn, Outcome&& outcome) {
 
 void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   const Origin origin = op.origin;
+  outcome.strict = outcome.strict && !op.is_leaderless;
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
@@ -94,8 +95,7 @@ void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
   const bool none_asked = outcome->code == OutcomeCode::kNoReplicas;
   const bool is_write =
       outcome->code == OutcomeCode::kNoQuorumWrite || (none_asked && op.kind != OpKind::kRead);
-  const bool was_asked = !none_asked && (op.stage == CoordinatedOp::Stage::kReading ||
-                                         op.stage == CoordinatedOp::Stage::kModifying);
+  const bool was_asked = !none_asked && op.stage == CoordinatedOp::Stage::kReading;
   const QuorumRule& rule = is_write ? op.quorum.write : was_asked ? op.read.rule : op.quorum.read;
   const uint8_t primaries = std::min(outcome->seen, core_.owners_up(op.key.partition()));
   const Shortfall unmet = none_asked ? shortfall(outcome->seen, primaries, rule)

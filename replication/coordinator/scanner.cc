@@ -83,7 +83,7 @@ void Scanner::begin(Scan& scan, Now now) {
   const ResolvedQuorum quorum = resolve_quorum(QuorumSpec{}, core_.quorum_of_any(), replicas,
                                                core_.copies_of(scan.partition));
   scan.epoch = core_.epoch(scan.partition);
-  scan.needed = quorum.modify_read;  // enough to meet every acknowledged write
+  scan.needed = quorum.overlapping_read;  // enough to meet every acknowledged write
   if (core_.owners_up(scan.partition) < scan.needed) {
     return fail(scan, /*no_replicas=*/true);
   }
@@ -133,10 +133,16 @@ bool Scanner::ask_next(Scan& scan) {
     range.bytes_max = scan.page_bytes;
     range.values_wanted = false;
     range.takes_outlines = true;
-    if (node == core_.self) {
-      core_.ports.read_range(range, scan.id);
-    } else {
+    if (node != core_.self) {
       core_.ports.send(node, range);
+    } else if (const auto entries = core_.logs->pending(scan.partition); entries) {
+      core_.logs->wait(entries, [this, range, id = scan.id, after = std::string(range.after_key)](
+                                    bool, Now) mutable {
+        range.after_key = after;
+        core_.ports.read_range(range, id);
+      });
+    } else {
+      core_.ports.read_range(range, scan.id);
     }
     return true;
   }

@@ -27,13 +27,16 @@ State bare_write(const State& state, const Dot& dot) {
 Writes::Writes(ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
-      hints_(core, parts.requests, parts.own, parts.replica, [this](Op& op, Now now) {
-        if (op.write.phase == Phase::kSent) {
-          judge(op, now);
-        } else if (WriteHints::is_settled(op)) {
-          parts_.requests.free(op);
-        }
-      }) {}
+      hints_(core, parts.requests, parts.own, parts.replica,
+             [this](Op& op, Now now) {
+               if (op.write.phase == Phase::kSent) {
+                 judge(op, now);
+               } else if (WriteHints::is_settled(op)) {
+                 parts_.requests.free(op);
+               }
+             }),
+      ordering_(core, parts.requests, parts.leader, parts.leadership,
+                [this](Op& op, Now now) { judge(op, now); }) {}
 
 [[gnu::noinline, gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
@@ -95,29 +98,47 @@ void Writes::apply(Op& op, const Operation& operation, const LiveMark& before, S
   }
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
-  if (!replaces_all && !parts_.own.pass_own_proposal(op, /*may_wait=*/true)) [[unlikely]] {
-    core_.streaks.pause(op.key.hash(), now.mono_us);  // or one offer follows the other
-    op.keep(operation);
-    return parts_.placing.delay(op, now);
+  const ReplicateAck logged = parts_.own.log_ack(op, UINT64_MAX);
+  const bool is_locked = logged.highest.stamp == UINT64_MAX;
+  op.fence = replaces_all && op.origin.passed_on() ? static_cast<Stamp>(operation.integer) : 0;
+  if (replaces_all &&
+      (is_locked || (logged.term != 0 && !logged.is_leader && has_elements(state))) &&
+      leave_to_leader(op, operation, now)) [[unlikely]] {
+    return;
   }
   if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) [[unlikely]] {
     write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
   }
   const ClientContext shown = write.covers_read ? context_of_read(op.read.merged) : ClientContext{};
   const ClientContext& context = write.covers_read ? shown : operation.context;
-  const Stamp stamp = core_.stamp(now, op.key.partition(), state,
-                                  std::max(context.highest_stamp(), parts_.own.told_stamp(op)));
+  const Stamp stamp =
+      core_.stamp(now, op.key.partition(), state,
+                  std::max({context.highest_stamp(), is_locked ? 0 : logged.highest.stamp,
+                            op.fence - std::min(op.fence, kFenceWindow)}));
+  if (op.fence != 0 && stamp > op.fence) {
+    return finish(op, Outcome{}, now);
+  }
   if (stamp == 0) {
     return fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
   write.dot = Dot{stamp, parts_.own.actor_to_write(op)};
+  write.order.add(logged);
+  if (add_version(op, operation, context, state, now)) {
+    store(op, before, state, now);
+  }
+}
+
+/// Returns false if the key has too many siblings. The request has failed then.
+bool Writes::add_version(Op& op, const Operation& operation, const ClientContext& context,
+                         State& state, Now now) {
+  WriteState& write = op.write;
   write.has_version = operation.kind != OpKind::kRemove;
   write.version.dot = write.dot;
   write.version.expire_at_ms = expiry_of(op, operation.expire_at_ms, now);
   write.version.type = kTypeString;
   write.version.value = operation.value;
   const NewVersion* version = write.has_version ? &write.version : nullptr;
-  if (replaces_all) {
+  if (operation.kind == OpKind::kSet && !write.covers_read) {
     write.is_register = true;
     open_registers_.add(op);
     apply_register(state, write.dot, version);
@@ -128,13 +149,25 @@ void Writes::apply(Op& op, const Operation& operation, const LiveMark& before, S
     // Merges may go over the limit: a write that brings such a key down must not be refused.
     const size_t siblings = strings_in(state);
     if (siblings > std::max<size_t>(core_.config.siblings_max, siblings_before)) {
-      return fail(op, OutcomeCode::kTooManySiblings, core_.config.siblings_max, siblings, now);
+      fail(op, OutcomeCode::kTooManySiblings, core_.config.siblings_max, siblings, now);
+      return false;
     }
     write.outcome = Outcome{};
     write.outcome.context =
         write.covers_read ? ClientContext{} : context_of_put(context, state, write.dot);
   }
-  store(op, before, state, now);
+  return true;
+}
+
+/// A procedure at this leader is using the key, or an overtaken SET would remove only the older
+/// elements of a collection. The leader executes such a SET. Returns false if there is no leader.
+[[gnu::noinline]] bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
+  if (op.fence != 0) {
+    finish(op, Outcome{}, now);  // The node that forwarded it asks the leader.
+    return true;
+  }
+  op.keep(operation);
+  return parts_.placing.divert_to_leader(op, now);
 }
 
 void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) {
@@ -200,7 +233,8 @@ void Writes::send(Op& op, std::string_view record, Now now) {
 }
 
 void Writes::finish(Op& op, Outcome&& outcome, Now now) {
-  open_registers_.remove(op, outcome.code == OutcomeCode::kOk);
+  open_registers_.remove(op, outcome.applied);
+  outcome.strict = outcome.strict && !op.is_leaderless;
   if (op.write.phase != Phase::kSent || op.kind == OpKind::kSpread) {
     return parts_.requests.end(op, std::move(outcome), now);
   }
@@ -294,6 +328,9 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     return parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
   }
   write.highest = std::max(write.highest, ack.highest);
+  if (from != core_.self && ack.status == AckStatus::kStored && write.hint_place(from) == nullptr) {
+    write.order.add(ack);
+  }
   const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
   if (own_failure && op->home == 0) {
     ++core_.metrics.storage_failures;
@@ -400,8 +437,15 @@ void Writes::judge(Op& op, Now now) {
     }
     return;
   }
-  if (found == Verdict::kPending) {
-    // Only a re-stamp needs the value again, and that comes in a later step.
+  const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
+  using Next = WriteOrdering::Next;
+  const Next next =
+      found == Verdict::kPending ? Next::kWait
+      : found == Verdict::kMet || is_hidden
+          ? ordering_.decide(op, is_hidden, found == Verdict::kMet && is_strict(op), now)
+          : Next::kFail;
+  if (next == Next::kWait) {
+    // Only an overtaken SET needs its value again, in a later step.
     if (write.is_register && write.has_version) {
       op.keep_version();
     } else {
@@ -409,13 +453,20 @@ void Writes::judge(Op& op, Now now) {
     }
     return;
   }
-  const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
-  if (is_hidden) {
+  if (next == Next::kUnordered && op.fence != 0 &&
+      (is_hidden || write.order.phase == WriteOrder::Phase::kOvertaken)) {
+    Outcome overtaken;  // Only the node that forwarded it may write it above the fence.
+    overtaken.dot = write.dot;
+    overtaken.integer = static_cast<int64_t>(write.highest.stamp);
+    return finish(op, std::move(overtaken), now);
+  }
+  if (next == Next::kUnordered && is_hidden) {
     write.had_quorum = found == Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
     return stamp_again(op, now);
   }
-  if (found == Verdict::kImpossible) {
-    return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, write.acks.size(), now);
+  if (next == Next::kFail) {
+    return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed,
+                found == Verdict::kMet ? 0 : write.acks.size(), now);
   }
   complete(op, now);
 }
@@ -434,8 +485,9 @@ bool Writes::is_strict(const Op& op) const {
   }
   outcome.applied = true;
   outcome.effects |= op.write.effects;
-  outcome.dot = op.write.dot;
-  outcome.strict = is_strict(op);
+  const bool is_ordered = op.write.order.phase == WriteOrder::Phase::kOrdered;
+  outcome.dot = is_ordered ? op.write.order.dot : op.write.dot;
+  outcome.strict = is_ordered || is_strict(op);
   if (op.kind == OpKind::kSpread) {
     const AckSet& acks = op.write.acks;
     outcome.integer = static_cast<int64_t>(acks.size() - (acks.contains(core_.self) ? 1 : 0));
@@ -484,90 +536,6 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   store(op, before, state, now);
 }
 
-/// What is stored here already is gathered a quorum for under the new rules, also where this node
-/// has lost the partition meanwhile: then it sends, and counts for nothing.
-void Writes::send_to_new_owners(Op& op, Now now) {
-  // A fallback's hint may be gone to one who is an owner now. What it was to stamp again goes on.
-  if (op.home != 0) {
-    return op.write.phase == Phase::kLoadingAgain ? void() : fail_unknown(op, now);
-  }
-  parts_.requests.renew(op);
-  load_to_send(op, /*is_committed=*/false, now);
-}
-
-/// `is_committed`: under the request's id of now, so the engine's answer to that counts.
-void Writes::load_to_send(Op& op, bool is_committed, Now now) {
-  op.write.phase = Phase::kLoadingAgain;
-  op.write.is_change = false;
-  State held;
-  parts_.own.load(
-      op, &held, now,
-      [this, is_committed](Op& loaded, LoadStatus status, const State& state, Now later) {
-        return status == LoadStatus::kLoaded ? send_stored(loaded, state, is_committed, later)
-                                             : fail_unknown(loaded, later);
-      });
-}
-
-void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now) {
-  const Copy& copy = core_.copies.at(op.key.partition());
-  if (op.kind != OpKind::kSpread && !has_kept_writes_of(copy, op.write.dot.actor)) {
-    return fail_unknown(op, now);
-  }
-  op.write.phase = Phase::kSent;
-  const std::string_view record = core_.ports.encode(op.key.ref(), state);
-  const Durability durability = hints_.durability_of(op);
-  StoreStatus status = StoreStatus::kDone;
-  if (is_committed) {
-    status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
-  } else if (copy.state == CopyState::kWhole && op.kind != OpKind::kSpread) {
-    const LiveMark mark = live_mark(state);
-    status = core_.commit(op.key.ref(), mark, mark, record, durability, op.id, now);
-  }
-  if (status == StoreStatus::kFailed) {
-    return fail_unknown(op, now);
-  }
-  if (status == StoreStatus::kPending) {
-    storing_[op.id] = op.key.partition();
-    op.write.waiting.push_back(core_.self);
-  } else if (copy.state == CopyState::kWhole) {
-    op.write.acks.add(core_.ack_of(core_.self, op.key.partition(), durability));
-  }
-  send(op, record, now);
-  judge(op, now);
-}
-
-void Writes::on_wait(Op& op, Now now) {
-  if (op.write.phase != Phase::kSent || op.write.refused.empty()) {
-    return;
-  }
-  if (op.home != 0) {
-    return send_to_refused(op, op.write.home_record.bytes());
-  }
-  State held;
-  parts_.own.load(op, &held, now,
-                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
-                    if (loaded.write.phase != Phase::kSent) {
-                      return status != LoadStatus::kLoaded && KINDRED_BUG(late_load_answers)
-                                 ? fail(loaded, OutcomeCode::kStorageFailed, 0, 0, later)
-                                 : void();
-                    }
-                    if (status == LoadStatus::kLoaded) {
-                      send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), state));
-                    } else {
-                      parts_.requests.wake_at(loaded, later.mono_us + kEpochRetryUs);
-                    }
-                  });
-}
-
-void Writes::send_to_refused(Op& op, std::string_view record) {
-  const Replicate message = hints_.message(op, record);
-  for (const NodeId node : op.write.refused) {
-    op.write.waiting.push_back(node);
-    core_.ports.send(node, message);
-  }
-  op.write.refused.clear();
-}
-
 void Writes::on_due(Op& op, Now now) {
   if (op.write.phase == Phase::kLoading) {
     return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
@@ -577,6 +545,10 @@ void Writes::on_due(Op& op, Now now) {
   }
   if (op.kind == OpKind::kSpread) {
     return complete(op, now);
+  }
+  if (op.write.order.is_at_leader()) {
+    op.deadline_us = core_.patient_after(now.mono_us);  // The Forwarder has the real deadline.
+    return parts_.requests.wake_at(op, op.deadline_us);
   }
   const uint64_t id = op.id;
   fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, op.write.acks.size(), now);

@@ -12,6 +12,7 @@
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/requests.h"
 #include "replication/coordinator/write_hints.h"
+#include "replication/coordinator/write_ordering.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
 
@@ -19,7 +20,7 @@ namespace kindred {
 
 /// Writes that compute nothing (SET, DPUT, DDEL) and WAIT: stamped above what this node holds and
 /// stored here, then the full state goes to the other owners until W of them hold it (paper,
-/// section 4.5). Read-modify-writes are for ModifyBatches.
+/// section 4.5). Atomic commands go to the partition's leader instead.
 class Writes {
  public:
   /// All of them outlive this.
@@ -29,6 +30,8 @@ class Writes {
     Quorums& quorums;
     OwnState& own;
     Replica& replica;
+    LeaderRequests& leader;
+    Leadership& leadership;
   };
   Writes(ShardCore& core, const Parts& parts);
 
@@ -62,6 +65,9 @@ class Writes {
   void load(Op& op, const Operation& operation, Now now);
   [[nodiscard]] bool replace_large(Op& op, const Operation& operation, Now now);
   void apply(Op& op, const Operation& operation, const LiveMark& before, State& state, Now now);
+  [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
+                                 State& state, Now now);
+  [[nodiscard]] bool leave_to_leader(Op& op, const Operation& operation, Now now);
   uint64_t expiry_of(const Op& op, uint64_t given_ms, Now now) const;
   void send(Op& op, std::string_view record, Now now);
   void fail_unknown(Op& op, Now now) {
@@ -72,6 +78,7 @@ class Writes {
   OutstandingOfLists may_still_ack(const Op& op) const;
   Verdict verdict(const Op& op) const;
   bool is_strict(const Op& op) const;
+  void note_own_term(Op& op, const State& state);
   void judge(Op& op, Now now);
   void complete(Op& op, Now now);
   void stamp_again(Op& op, Now now);
@@ -89,6 +96,7 @@ class Writes {
   ShardCore& core_;
   const Parts parts_;
   WriteHints hints_;
+  WriteOrdering ordering_;
   OpenRegisters open_registers_;
   std::unordered_map<uint64_t, uint16_t> storing_;         // local stores under way -> partition
   std::unordered_map<uint64_t, KeyHolder> storing_hints_;  // the same of hints coordinated from

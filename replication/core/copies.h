@@ -60,7 +60,6 @@ struct alignas(64) Copy {
   bool lacks_records = false;
   ActorId actor = 0;
   RoundMark mark;
-  Stamp told = 0;                   // counts as told for each key of the partition (ToldStamps)
   double read_p99_us = 1000;        // streaming estimate; decides when a read is hedged
   std::optional<SweepTrack> sweep;  // while one is to go over the copy or does
   CopyCount count;

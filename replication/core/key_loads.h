@@ -23,15 +23,6 @@ class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
   }  // NOLINT(google-explicit-constructor)
 };
 
-/// The keys of a write that was kept: they may be of other partitions by now.
-inline KeyRefs placed_keys(const ShardCore& core, const LookedWrite& write) {
-  KeyRefs keys;
-  for (const RangeEntry& entry : write.entries) {
-    keys.push_back(core.placed(entry.key));
-  }
-  return keys;
-}
-
 /// Loads what this node's copies hold of some keys, all of it as it is at one moment. What the
 /// engine can't tell at once is waited for, so an answer may come within the call or in a later
 /// step. Damaged records are put aside.

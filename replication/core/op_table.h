@@ -26,13 +26,12 @@ enum class IdKind : uint8_t {
   kHandoff = 14,
   kHandoffRead = 15,
   kLoad = 16,
-  kBatch = 17,
-  kLookedWrite = 18,
-  kLateWrite = 19,
+  kLog = 17,
+  kLogApply = 18,
+  kForward = 19,
   kExpiry = 20,
-  kProposal = 21,
-  kCeiling = 22,
-  kCatchUp = 23,
+  kKeyCheck = 21,
+  kCatchUp = 22,
 };
 
 /// Ids are, from the top: a bit that is 0, the highest bit of the kind, 6 bits of shard, the other

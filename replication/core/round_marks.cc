@@ -20,9 +20,7 @@ constexpr ActorId kIsMarked = 5;  // of layers behind the first: else it has tha
 constexpr ActorId kMarkIsUnsynced = 6;  // nothing was, when the marks were stored; of all layers
 constexpr ActorId kLacksRecords = 7;    // Copy::lacks_records
 constexpr ActorId kPerLayer = 8;
-// ToldCeilings: that of all keys, and those of single keys under their hashes.
-constexpr ActorId kCeilingOfAll = 8;
-constexpr ActorId kCeilingOfKeyMin = kLayersMax * kPerLayer;
+// Stored marks may have further entries, which earlier versions wrote. They are ignored.
 
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
   const auto note = [state, layer](ActorId which, Round round) {
@@ -133,20 +131,11 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
   if (config.durability == Durability::kMemory && !KINDRED_BUG(unsynced_mark_believed)) {
     state.context.raise(kMarkIsUnsynced, 1);
   }
-  for (const auto& [key_hash, stamp] : ceilings_above(partition, 0)) {
-    state.context.raise(key_hash < kCeilingOfKeyMin ? kCeilingOfAll : key_hash, stamp);
-  }
   const KeyRef key = KeyRef::round_mark(partition, partitions_);
   return ports.store(key, ports.encode(key, state), config.durability, token);
 }
 
 void ShardCore::restore_mark(uint16_t partition, const State& state) {
-  for (const CausalContext::Entry& entry : state.context.vector()) {
-    if (entry.actor == kCeilingOfAll || entry.actor >= kCeilingOfKeyMin) {
-      take_over(partition,
-                {entry.actor == kCeilingOfAll ? ToldCeiling::kAllKeys : entry.actor, entry.stamp});
-    }
-  }
   // Whatever durability is configured now.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
   uint32_t told_by[kLayersMax];  // by layer: the layer whose mark holds for it

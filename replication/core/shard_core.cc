@@ -177,46 +177,6 @@ void ShardCore::set_up(NodeId node, bool up) {
   }
 }
 
-void ShardCore::set_skills(NodeId node, PeerSkills skills) {
-  if (skills.has_all()) {
-    older_nodes_.erase(node);
-  } else {
-    older_nodes_.insert_or_assign(node, skills);
-  }
-}
-
-bool ShardCore::has_older_holder(uint16_t partition) const {
-  if (older_nodes_.empty()) {
-    return false;
-  }
-  const std::vector<NodeId> nodes = holders(partition);
-  return std::any_of(nodes.begin(), nodes.end(),
-                     [this](NodeId node) { return !skills_of(node).looks; });
-}
-
-PeerSkills ShardCore::skills_of_holders(uint16_t partition) const {
-  PeerSkills shared;
-  for (const NodeId node : holders(partition)) {
-    if (is_up(node)) {
-      const PeerSkills skills = skills_of(node);
-      shared.looks = shared.looks && skills.looks;
-      shared.collections = shared.collections && skills.collections;
-      shared.lists = shared.lists && skills.lists;
-      shared.streams = shared.streams && skills.streams;
-      shared.waits = shared.waits && skills.waits;
-      shared.hyperloglogs = shared.hyperloglogs && skills.hyperloglogs;
-      shared.changes = shared.changes && skills.changes;
-      shared.proposals = shared.proposals && skills.proposals;
-      shared.many_keys = shared.many_keys && skills.many_keys;
-      shared.loans = shared.loans && skills.loans;
-      shared.most_keys = shared.most_keys && skills.most_keys;
-      shared.offers = shared.offers && skills.offers;
-      shared.differences = shared.differences && skills.differences;
-    }
-  }
-  return shared;
-}
-
 [[gnu::noinline]] Ack ShardCore::ack_while_moving(NodeId node, uint16_t partition,
                                                   Durability durability) const {
   Ack ack;
@@ -270,14 +230,19 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
 }
 
 void ShardCore::trim_large_keys() {
-  for (LargeKeys* keys : {&large_keys, &mirrors}) {
-    keys->keep_within(config.large_bytes_max,
-                      keys == &mirrors ? config.large_bytes_max : config.huge_bytes_max,
-                      key_changes);
-    if (auto discarded = keys->take_discarded(); !discarded.empty() && large.runs_aside()) {
-      const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
-      large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
-    }
+  large_keys.keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
+  if (auto discarded = large_keys.take_discarded(); !discarded.empty() && large.runs_aside()) {
+    const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
+    large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+  }
+}
+
+void ShardCore::note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+                            StoreToken token, Now now) {
+  copies.note_change(key, before, after, now.cluster_ms);
+  expiries.note_change(key, before, after, now.cluster_ms);
+  if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
+    logs->on_key_changed(key);
   }
 }
 
@@ -307,8 +272,7 @@ StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Dur
     return status;
   }
   const LiveMark after = live_mark(collection);
-  copies.note_change(key, before, after, now.cluster_ms);
-  expiries.note_change(key, before, after, now.cluster_ms);
+  note_change(key, before, after, token, now);
   awaited.note_written(key.hash);
   return status;
 }
@@ -340,7 +304,7 @@ StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collecti
 
 template <typename Store>
 StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
-                                 size_t bytes, Now now, Store store) {
+                                 size_t bytes, StoreToken token, Now now, Store store) {
   // A request that waited may have a key that is of another partition by now.
   KeyRef key = has_layers() ? placed(asked) : asked;
   if (KINDRED_BUG(layer_counted_with_the_first)) {
@@ -357,8 +321,7 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, co
     copies.at(key.partition).actor = ports.random();  // loads show what was there before
     return status;
   }
-  copies.note_change(key, before, after, now.cluster_ms);
-  expiries.note_change(key, before, after, now.cluster_ms);
+  note_change(key, before, after, token, now);
   if (after.live) {
     awaited.note_written(key.hash);
   }
@@ -368,7 +331,7 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, co
 [[gnu::noinline, gnu::flatten]] StoreStatus ShardCore::commit(
     const KeyRef& asked, const LiveMark& before, const LiveMark& after, std::string_view record,
     Durability durability, StoreToken token, Now now) {
-  return commit_by(asked, before, after, record.size(), now,
+  return commit_by(asked, before, after, record.size(), token, now,
                    [&](const KeyRef& key) { return ports.store(key, record, durability, token); });
 }
 
@@ -380,7 +343,7 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, co
                   now);
   }
   return commit_by(
-      asked, before, live_mark(after), value_bytes(after), now,
+      asked, before, live_mark(after), value_bytes(after), token, now,
       [&](const KeyRef& key) { return ports.store_state(key, after, durability, token); });
 }
 
@@ -389,8 +352,8 @@ StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, 
   if (!large.runs_aside() || after.size() < kHugeElements) {
     return commit_state(asked, before, after.full_state(), durability, token, now);
   }
-  const StoreStatus status =
-      commit_by(asked, before, live_mark(after), after.value_bytes(), now, [&](const KeyRef& key) {
+  const StoreStatus status = commit_by(
+      asked, before, live_mark(after), after.value_bytes(), token, now, [&](const KeyRef& key) {
         return large.store_collection(key, std::make_shared<const Collection>(after), durability,
                                       token);
       });
@@ -479,20 +442,10 @@ void ShardCore::end_actor(uint16_t partition) {
        p += partitions_.slot_partitions()) {
     Copy& copy = copies.at(static_cast<uint16_t>(p));
     copy.actor = ports.random();
-    // A store failed or a record went: what loads show now is not known in all cases, nor which
-    // dots it told of.
+    // A store failed or a record went: what loads show now is not known in all cases.
     copy.tree.doubt();
-    copy.told = std::max(copy.told, clock.highest());
   }
   has_unfit_tree = true;
-}
-
-bool ShardCore::awaits_decision(uint16_t partition) const {
-  return guarded.any_of([&](const GuardedKeys::Guard& guard) {
-    return partition_of_slot(guard.slot, partitions_.slot_partitions()) ==
-               partitions_.first_layer(partition) &&
-           (guard.is_overdue || guard.epoch < epoch(partition));
-  });
 }
 
 void ShardCore::split_copy(uint16_t partition, uint16_t around) {
@@ -508,7 +461,6 @@ void ShardCore::split_copy(uint16_t partition, uint16_t around) {
   part.knows_round = parent.knows_round;
   part.empties_to = parent.empties_to;
   part.reaped = parent.reaped;
-  part.told = parent.told;
   part.read_p99_us = parent.read_p99_us;
 }
 

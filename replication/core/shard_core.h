@@ -19,16 +19,12 @@
 #include "replication/core/copy_news.h"
 #include "replication/core/dead_records.h"
 #include "replication/core/expiry_index.h"
-#include "replication/core/guarded_keys.h"
 #include "replication/core/held_key.h"
 #include "replication/core/key_changes.h"
 #include "replication/core/large_keys.h"
 #include "replication/core/op_table.h"
-#include "replication/core/peer_skills.h"
+#include "replication/core/partition_logs.h"
 #include "replication/core/silent_peers.h"
-#include "replication/core/streaks.h"
-#include "replication/core/told_ceilings.h"
-#include "replication/core/told_stamps.h"
 #include "replication/core/woken_tries.h"
 #include "replication/entropy/budget.h"
 #include "replication/hints/hint_book.h"
@@ -56,7 +52,6 @@ struct ShardConfig {
   bool engine_can_sync = true;
   uint32_t request_timeout_ms = 1000;
   uint32_t siblings_max = 100;
-  size_t told_keys_max = 65'536;  // whose dots to come are remembered one by one (ToldStamps)
   uint64_t value_bytes_max = 512ULL << 20;
   uint32_t operations_max = 100'000;              // in flight; more are answered kOverloaded
   uint64_t hint_bytes_max = 1ULL << 30;           // of all hints; more are refused
@@ -66,22 +61,12 @@ struct ShardConfig {
   uint64_t hint_ttl_ms = 10'800'000;              // older ones need not wait for their target
   uint64_t tombstone_grace_ms = 86'400'000;       // younger ones are not worth a round yet
   size_t tree_bytes_max = 64U << 20;              // of the Merkle trees of all shards together
-  /// An earlier run in the same directory may have been told dots that this one knows nothing of.
-  bool has_run_before = false;
-  /// False: looks go by the order of the preference list. Either is right; the simulator has both.
-  bool looks_go_nearest = true;
-  /// False: all read-modify-writes are passed on to the first owner. The simulator has both, too.
-  bool borrows_keys = true;
-  /// Whether a string that this node alone keeps changing takes one trip a write.
-  bool offers_writes = true;
   uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
   /// From so many elements on a collection is held in memory, and changes of it are sent and
   /// stored.
   size_t large_elements_min = kManyElements;
   size_t large_bytes_max = size_t{256} << 20;  // of those in memory
   size_t huge_bytes_max = size_t{1} << 30;     // the same of huge ones, which are counted apart
-  /// False: large collections that differ are sent in full, as to nodes of the version before.
-  bool sends_differences = true;
   DifferenceLimits difference_limits;
   /// From so many elements on the hints of an owner that is alone are changes, not full states.
   size_t hinted_changes_min = 4096;
@@ -93,19 +78,18 @@ struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
   uint64_t passed_on_requests = 0;
-  uint64_t key_loans = 0;                 // that first owners granted to this node
-  uint64_t key_loans_failed = 0;          // batches that went to the first owner after all
-  uint64_t one_trip_writes = 0;           // batches that needed no look
-  uint64_t one_trip_writes_declined = 0;  // batches that tried that, and looked after all
+  uint64_t led_partitions = 0;       // a gauge
+  uint64_t leader_elections = 0;     // won by this node
+  uint64_t leader_requests = 0;      // executed here as leader
+  uint64_t leader_entries = 0;       // committed here as leader
+  uint64_t leader_retries = 0;       // requests sent again after a leader change or a lost message
+  uint64_t leaderless_requests = 0;  // requests that proceeded without a leader
   uint64_t catch_ups = 0;       // with another copy of a large collection, that came to their end
   uint64_t catch_up_bytes = 0;  // both ways
   uint64_t read_repairs = 0;
   uint64_t read_repairs_left = 0;  // not sent: just done, or beyond the budget
   uint64_t quorum_failures = 0;
   uint64_t restamped_writes = 0;
-  uint64_t recomputed_modifications = 0;
-  uint64_t transactions_recovered = 0;  // stored here without their coordinator
-  uint64_t transactions_given_up = 0;   // see Decision::kGivenUp
   uint64_t hedged_reads = 0;
   uint64_t overload_refusals = 0;
   uint64_t conflicts_seen = 0;    // reads that found more than one sibling
@@ -175,12 +159,9 @@ class ShardCore {
   CopyNews news;
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
-  LargeKeys mirrors;  // of other nodes' collections, for scripts here (CatchUps::mirror())
   std::vector<uint64_t> long_loads;  // hashes of huge collections that the engine is reading
-  ToldStamps told_stamps{config.told_keys_max};
-  GuardedKeys guarded;
-  Streaks streaks;
   SilentPeers silent;
+  PartitionLogs* logs = nullptr;  // set before the first step
 
   void set_cluster(std::shared_ptr<const ClusterDocument> document);
   const ClusterDocument& cluster() const { return *cluster_; }
@@ -258,25 +239,9 @@ class ShardCore {
 
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
-  void set_skills(NodeId node, PeerSkills skills);
   /// The most that a node's cluster clock is off now.
   uint32_t clock_error_ms() const {
     return std::max(config.clock_error_ms, measured_clock_error_ms);
-  }
-  PeerSkills skills_of(NodeId node) const {
-    const auto older = older_nodes_.find(node);
-    return older == older_nodes_.end() ? PeerSkills{} : older->second;
-  }
-  /// Whether large collections are brought together with that node's by CatchUps.
-  bool sends_differences(NodeId node) const {
-    return config.sends_differences && skills_of(node).differences;
-  }
-  /// Whether an owner, up or not, is of a version that takes no looks.
-  bool has_older_holder(uint16_t partition) const;
-  bool has_older_nodes() const { return !older_nodes_.empty(); }
-  /// What all owners in reach know.
-  PeerSkills shared_skills(uint16_t partition) const {
-    return older_nodes_.empty() ? PeerSkills{} : skills_of_holders(partition);
   }
   /// Of owners(), those believed up, this node among them.
   uint8_t owners_up(uint16_t partition) const { return reach_[partition].up; }
@@ -384,6 +349,10 @@ class ShardCore {
                                         Durability durability, StoreToken token, Now now);
   /// False while the engine refuses: commit(), commit_hint() and erase_hint() don't ask it then.
   bool takes_writes() const { return storage == StorageTrouble::kNone; }
+  /// Whether a read of the key needs PartitionLogs::merge_stranded().
+  bool is_stranded(const KeyRef& key) const {
+    return !takes_writes() && logs->merge_stranded(key, nullptr);
+  }
   /// Why records of so many bytes can't be written; kOk where they can.
   OutcomeCode size_error(size_t bytes) const {
     return bytes < kLargeValueBytes    ? OutcomeCode::kOk
@@ -443,55 +412,6 @@ class ShardCore {
   /// Every write of the partition is stamped above this: its reap rounds, and the last flush.
   Stamp stamp_floor(uint16_t partition) const;
 
-  /// How far ahead of the cluster clock a dot may be that nobody remembers: one told before a
-  /// start, or to the owners that a copy is filled from. One beyond that needs a ceiling.
-  static constexpr uint64_t kToldAheadMs = 1000;
-  /// The highest dot under which somebody may be about to write the key, as this copy was told.
-  /// Whoever writes it under a lower one has to write it again above.
-  Dot told(const KeyRef& key) const {
-    const Stamp all = copies.at(key.partition).told;
-    const Dot mark = all == 0 ? Dot{} : Dot{all, ~ActorId{0}};
-    if (told_stamps.empty()) [[likely]] {
-      return mark;
-    }
-    const ToldStamps::Told* own = told_stamps.find(key.hash);
-    return own == nullptr ? mark : std::max(own->dot, mark);
-  }
-  /// Whether a start would reckon with the stamp, were the keys told of it now. If not, a ceiling
-  /// is on its way to the disk, or the time is not known yet: ask again at a later tick.
-  [[nodiscard]] bool may_be_told(std::span<const KeyRef> keys, Stamp stamp, Now now) {
-    if (stamp <= stamp_at_ms(now.cluster_ms + kToldAheadMs) && !awaits_time_) [[likely]] {
-      return true;
-    }
-    return may_be_told_ahead(keys, stamp, now);
-  }
-  /// Only where may_be_told().
-  void tell(const KeyRef& key, const Dot& dot, NodeId by, Now now, bool is_loan = false);
-  /// A reader is about to say that the key expired at `ended_ms`: later looks have to be above
-  /// that. Returns 0; or, and then nothing is told, the node whose write from before is on its way.
-  [[nodiscard]] NodeId tell_end(const KeyRef& key, uint64_t ended_ms, Now now);
-  /// Whether the copy may yet get a write that others would miss, who took over what it holds now.
-  bool awaits_decision(uint16_t partition) const;
-  /// From now on the copy reckons with dots that others may have been told, and it may not.
-  void reckon_with_told(uint16_t partition, uint64_t cluster_ms) {
-    Stamp& told_of_all = copies.at(partition).told;
-    told_of_all = std::max(told_of_all, stamp_at_ms(cluster_ms + kToldAheadMs));
-  }
-
-  /// The same for all copies, of a node that has run before.
-  void reckon_with_start(Now now);
-  /// The node has started and does not know the cluster's time yet, nor so how high the dots were
-  /// that it was told before. Its copies take no part in read-modify-writes.
-  bool awaits_time() const { return awaits_time_; }
-  /// While awaits_time(): ends that, if the time is known by now.
-  void reckon_with_clock(Now now);
-  /// Those that a copy has to take over which is filled from this one, or starts anew.
-  std::vector<ToldCeiling> ceilings_above(uint16_t partition, Stamp stamp) const;
-  /// From now on it counts as told. It is stored with the partition's next mark.
-  void take_over(uint16_t partition, const ToldCeiling& ceiling);
-  /// A store of IdKind::kCeiling has ended.
-  void on_ceilings_stored(StoreToken token, bool ok);
-
   /// Copies of the partition's keys turn up that were counted with `around`'s until now: what holds
   /// for those holds for them.
   void split_copy(uint16_t partition, uint16_t around);
@@ -508,7 +428,6 @@ class ShardCore {
   void quarantine(const KeyRef& key);
 
  private:
-  PeerSkills skills_of_holders(uint16_t partition) const;
   LargeRecordPorts copying_;
   static BudgetLimits budget_limits(const ShardConfig& config) {
     return {config.background_bytes_per_s / std::max<uint8_t>(1, config.shard_count),
@@ -527,7 +446,6 @@ class ShardCore {
     boost::container::small_vector<NodeId, 3> others;
     boost::container::small_vector<NodeId, 3> written;  // while it moves
   };
-  boost::container::flat_map<NodeId, PeerSkills> older_nodes_;  // that lack something
   std::shared_ptr<const ClusterDocument> cluster_;
   bool is_leaving_ = false;
   KeyPartitions partitions_;
@@ -541,28 +459,16 @@ class ShardCore {
   std::vector<ClaimMember> claim_members_;
   std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;  // of partitions asked for so far
 
-  struct KeptCeilings {
-    ToldCeilings wanted;   // each mark that is stored has these
-    ToldCeilings storing;  // under `token`
-    ToldCeilings stored;
-    StoreToken token = 0;
-  };
-  std::map<uint16_t, KeptCeilings> ceilings_;  // by partition of the first layer; few have any
-  uint64_t ceiling_stores_ = 0;
-  uint64_t started_us_ = 0;
-  bool awaits_time_ = false;
-
   /// `store(key)` hands the record to the engine.
   template <typename Store>
   StoreStatus commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
-                        size_t bytes, Now now, Store store);
+                        size_t bytes, StoreToken token, Now now, Store store);
+  void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+                   StoreToken token, Now now);
   /// `change()` changes the collection, and tells how.
   template <typename Change>
   StoreStatus amend_by(const KeyRef& asked, Collection& collection, Durability durability,
                        StoreToken token, Now now, Change change);
-  void tell_all_keys(uint16_t partition, Stamp stamp);
-  bool may_be_told_ahead(std::span<const KeyRef> keys, Stamp stamp, Now now);
-  bool is_under_ceiling(const KeyRef& key, Stamp stamp, Now now);
   Ack ack_while_moving(NodeId node, uint16_t partition, Durability durability) const;
   void refresh_reach();
   void refresh_quorum();

@@ -142,7 +142,7 @@ void ExpiryWatch::tell(std::vector<ExpiryIndex::Entry> dead) {
         static_cast<uint8_t>(cluster.replicas_met(partition)), core_.copies_of(partition));
     const uint8_t needed = KINDRED_BUG(one_copy_tells_an_expiry)
                                ? 1
-                               : std::min(quorum.modify_read, core_.owners_up(partition));
+                               : std::min(quorum.overlapping_read, core_.owners_up(partition));
     core_.news.expired.push_back({std::move(entry.key), entry.dies_at_ms, needed});
   }
 }

@@ -20,7 +20,8 @@ void list_databases(ClusterDocument* next) {
   next->databases = std::move(all);
 }
 
-/// Nodes of the version before can read a document without the list.
+/// Omits the list if all databases have their defaults, so that equal configurations have equal
+/// encodings.
 void drop_needless_list(ClusterDocument* next) {
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     if (next->database(id) != Database{id, next->flush_stamp}) {

@@ -20,12 +20,6 @@ inline constexpr size_t kRecordBytesMax = (size_t{1} << 30) - (size_t{1} << 20);
 /// A longer record goes to the engine by itself: others' writes would notice it in their batch.
 inline constexpr size_t kLargeRecordBytes = size_t{1} << 20;
 
-inline bool has_large_record(const LookedWrite& write) {
-  return std::ranges::any_of(write.entries, [](const RangeEntry& entry) {
-    return entry.record.size() > kLargeRecordBytes;
-  });
-}
-
 /// What a shard asks its driver about large records. As it stands here: for a driver that copies,
 /// and to which they come at once. Calls are made from within a step, on the shard's thread.
 /// docs/design/large-values.md

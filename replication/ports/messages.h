@@ -5,6 +5,7 @@
 #include <string_view>
 #include <variant>
 
+#include "replication/ports/leader_messages.h"
 #include "replication/ports/operation.h"
 
 namespace kindred {
@@ -39,8 +40,7 @@ struct Rounds {
 };
 
 /// Stands in place of the record of a large collection: whoever wants it asks for what differs
-/// (DifferenceFetch). It is no record, so decoding it fails. Only for peers with
-/// PeerSkills::differences.
+/// (DifferenceFetch). It is no record, so decoding it fails.
 inline constexpr std::string_view kRecordLeftOut = "\x03";
 
 /// "Merge this state into your copy and say when you hold it."
@@ -64,15 +64,16 @@ enum class AckStatus : uint8_t {
   kStale,    // not stored: the sender goes by an earlier epoch than this node
   kBehind,   // not stored: by a later one
   kUnclean,  // not stored: the state may show what has been reaped since
-  kOutrun,   // not stored, of a LookedWrite: another look has told of a higher dot since
 };
 
 struct ReplicateAck {
   MessageId id = 0;
   AckStatus status = AckStatus::kStored;
   Durability durability = Durability::kMemory;
-  Dot highest;      // the highest dot that the copy held before, in floor or siblings, or was told
-  Round round = 0;  // kUnclean: the last one that the copy knows to be agreed
+  Dot highest;             // the highest dot that the copy held before, including unapplied entries
+  Round round = 0;         // kUnclean: the last one that the copy knows to be agreed
+  Term term = 0;           // the replica's term when it merged the write
+  bool is_leader = false;  // the replica was the established leader of that term
 };
 
 /// Asks for a key's digest, or its full state.
@@ -83,7 +84,7 @@ struct Fetch {
   bool full_state = false;
   bool from_hints = false;    // of the receiver's hints, as a fallback; not of its copy
   bool unless_large = false;  // beside full_state: kRecordLeftOut will do
-  uint64_t ended_ms = 0;  // the reader found the key expired at this time, just now; 0: it did not
+  bool is_undecided = false;  // set by the receiver for its FetchReply; never sent
 };
 
 enum class FetchStatus : uint8_t {
@@ -93,7 +94,7 @@ enum class FetchStatus : uint8_t {
   kFailed,
   kOverloaded,
   kStale,   // the sender goes by an earlier epoch than this node
-  kBehind,  // by a later one; or, with ended_ms, a write is on its way: ask again
+  kBehind,  // by a later one
   kNoHint,  // from_hints: it holds none, so it knows nothing of the key
 };
 
@@ -102,6 +103,7 @@ struct FetchReply {
   Rounds rounds;
   FetchStatus status = FetchStatus::kOk;
   bool has_record = false;
+  bool is_undecided = false;  // an entry for the key is pending, and no leader could decide it
   Digest digest = 0;
   std::string_view record;  // has_record; empty for a key never written
 };
@@ -116,119 +118,13 @@ struct RangeEntry {
   bool is_left_out() const { return record == kRecordLeftOut; }
 };
 
-/// A key of a look, with what its asker holds of it.
-struct LookedKey {
-  KeyRef key;
-  Digest digest = 0;
-};
-
-/// What a look says of a loan: the first owner lets another one serve a key, for one batch. All but
-/// kNone have one key, and are only for peers with PeerSkills::loans.
-enum class LoanPart : uint8_t {
-  kNone = 0,
-  kAsk,  // never waits for its turn: it is answered kOverloaded where the key is in use
-  kEnd,  // the batch is over. Not answered
-};
-
-/// A quorum read that tells under which dot its keys are about to be written
-/// (docs/design/read-modify-writes.md). A copy that knows of a higher one says so, and is told
-/// nothing.
-struct Look {
-  MessageId id = 0;
-  Epoch epoch = 0;
-  Dot dot;
-  std::span<const LookedKey> keys;  // one at least, all of one partition
-  Stamp gap = 0;  // so many stamps below the dot have to be free, too: for elements
-  LoanPart loan = LoanPart::kNone;
-};
-
-struct LookReply {
-  /// What the copy holds of a key.
-  struct Held {
-    bool is_same = false;     // as the asker; else `record` tells
-    std::string_view record;  // empty for a key never written
-  };
-  MessageId id = 0;
-  Rounds rounds;
-  FetchStatus status = FetchStatus::kOk;
-  bool is_told = false;  // the copy keeps the dot in mind, also where what it holds does not count
-  Dot higher;            // not zero: it knows of this one, and neither was told nor tells anything
-  std::span<const Held> held;  // key by key
-};
-
-/// A change was computed on all that an actor did to its key up to this dot.
-struct Basis {
-  uint32_t entry = 0;  // of the LookedWrite
-  Dot dot;
-};
-
-/// What was computed on a look: a copy stores all of it or nothing, and nothing if it was told of a
-/// higher dot since.
-struct LookedWrite {
-  MessageId id = 0;
+/// A message about a partition's leader or log. The receiver routes it by its partition.
+struct LeaderMessage {
+  MessageId id = 0;  // names the transfer if the message is large; see LargeRecordPorts::moved_us()
   Epoch epoch = 0;
   Rounds rounds;
-  Dot dot;  // as told
-  Durability durability = Durability::kMemory;
-  std::span<const RangeEntry> entries;  // one at least, all of one partition
-  /// Entry by entry, or empty. 0: the record is the key's full state. Else it is a change of a
-  /// large collection, and merges with a copy that knows all that the dot's actor did up to the
-  /// stamp below this one. Only for peers with PeerSkills::changes.
-  std::span<const Stamp> follows = {};
-  // Only for peers with PeerSkills::proposals:
-  /// The same of other actors, in the order of the entries.
-  std::span<const Basis> bases = {};
-  /// The owners have voted for it, so a copy stores it also where it was outrun.
-  bool is_agreed = false;
-  /// Computed without a look of its own, so a copy refuses it where it holds more than the sender
-  /// did. Of one string. Only for peers with PeerSkills::offers.
-  bool is_offer = false;
-};
-
-/// Some of a proposal's voters: bit i stands for the i-th.
-using VoterSet = uint64_t;
-inline constexpr size_t kVotersMax = 64;
-
-/// So many of these voters are a write quorum.
-struct VoterQuorum {
-  VoterSet voters = 0;
-  uint8_t needed = 0;
-};
-
-enum class Decision : uint8_t {
-  kOpen = 0,
-  kCommit,
-  kAbort,    // no copy will ever store it
-  kGivenUp,  // voters have forgotten it: a copy may have stored it, no other will
-};
-
-/// What is known of a proposal's vote (docs/design/transactions.md). The sets only grow.
-struct VoteCount {
-  VoterSet guards = 0;    // answer no look at its keys before they know the decision
-  VoterSet declined = 0;  // could not be guards
-  VoterSet ayes = 0;
-  VoterSet noes = 0;
-  Decision decision = Decision::kOpen;
-
-  friend bool operator==(const VoteCount&, const VoteCount&) = default;
-};
-
-/// A write of a transaction on several keys, which no copy stores before the owners have voted for
-/// it. Answered by Votes. Only for peers with PeerSkills::proposals.
-struct Proposal : LookedWrite {
-  std::span<const NodeId> voters;  // all who held a copy as it was made
-  VoterQuorum of_old;
-  VoterQuorum of_new;  // while the partition moves; else the same
-  VoteCount count;
-};
-
-/// What a voter knows of the proposal with that dot.
-struct Votes {
-  MessageId id = 0;  // the proposal's
   uint16_t partition = 0;
-  Dot dot;
-  VoteCount count;
-  bool wants_answer = false;
+  const LeaderMessageBody* body = nullptr;
 };
 
 /// A request handed to a replica of its key. Never passed on again, never coordinated twice.
@@ -245,7 +141,6 @@ enum class PassOnStatus : uint8_t {
   kOverloaded,  // nothing was done
   kStale,       // nothing was done: the sender goes by an earlier epoch than this node
   kBehind,      // nothing was done: by a later one
-  kQueued,      // no answer yet: it waits for its keys. Only for peers with PeerSkills::proposals
 };
 
 struct PassOnReply {
@@ -273,13 +168,6 @@ struct FetchRange {
   bool takes_outlines = false;
 };
 
-/// No dot that a copy was told is above this stamp: for one key, or for all of its partition.
-struct ToldCeiling {
-  static constexpr uint64_t kAllKeys = 0;
-  uint64_t key_hash = kAllKeys;
-  Stamp stamp = 0;
-};
-
 struct FetchRangeReply {
   MessageId id = 0;
   Rounds rounds;
@@ -287,7 +175,8 @@ struct FetchRangeReply {
   uint16_t partition = 0;
   bool done = false;  // nothing in the partition after the last entry
   std::span<const RangeEntry> entries;
-  std::span<const ToldCeiling> ceilings = {};  // with the last page of a fill, where there are any
+  /// For a bootstrap: the page counts only if the requester's log has reached this position.
+  LogPosition log = {};
 };
 
 /// Asks for nodes of a copy's Merkle tree (anti-entropy).
@@ -407,7 +296,7 @@ enum class DifferencePart : uint8_t {
 };
 
 /// Of a copy that catches up with another one's large collection
-/// (docs/design/large-collections.md). Only for peers with PeerSkills::differences.
+/// (docs/design/large-collections.md).
 struct DifferenceFetch {
   MessageId id = 0;
   Epoch epoch = 0;
@@ -430,10 +319,10 @@ struct DifferenceReply {
   std::string_view record = {};
 };
 
-using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply,
-                             FetchRange, FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch,
-                             KeyDigestsReply, RoundCall, RoundReply, Look, LookReply, LookedWrite,
-                             Await, Wake, Proposal, Votes, DifferenceFetch, DifferenceReply>;
+using Message =
+    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply, FetchRange,
+                 FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
+                 RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply>;
 
 /// std::visit(), which jumps through a table of functions. The messages of plain reads and writes
 /// are nearly all, and go straight to `visitor`.

@@ -17,8 +17,8 @@ class Collection;
 /// The reserved KeyRef::hint_for of a partition's round mark: where its reaping stands at this
 /// node.
 inline constexpr NodeId kRoundMarks = ~NodeId{0};
-/// The same of a proposal that this node guards (docs/design/transactions.md).
-inline constexpr NodeId kProposals = kRoundMarks - 1;
+/// The reserved KeyRef::hint_for of the records of a partition's log (docs/design/leader.md).
+inline constexpr NodeId kLogRecords = kRoundMarks - 1;
 
 /// A key with what is derived from it (protocol/record makes these). Views somebody's bytes.
 struct KeyRef {
@@ -43,16 +43,17 @@ struct KeyRef {
     key.hint_for = kRoundMarks;
     return key;
   }
-  /// The same for one of the partition's proposals. Those that are open at once differ by `number`.
-  static KeyRef proposal(PartitionIndex partition, const KeyPartitions& partitions,
-                         uint64_t number) {
+  /// The key of a record of the partition's log. Records, also of different layers, differ by
+  /// `number`.
+  static KeyRef log_record(PartitionIndex partition, const KeyPartitions& partitions,
+                           uint64_t number) {
     KeyRef key = round_mark(partition, partitions);
     key.hash = number;
-    key.hint_for = kProposals;
+    key.hint_for = kLogRecords;
     return key;
   }
   /// Whether it names one of these two, and no key of a client.
-  bool is_internal() const { return hint_for >= kProposals; }
+  bool is_internal() const { return hint_for >= kLogRecords; }
 };
 
 enum class OpKind : uint8_t {
@@ -61,7 +62,7 @@ enum class OpKind : uint8_t {
   kPut,        // DPUT
   kRemove,     // DDEL
   kSet,        // plain SET: a register write, no read
-  kModify,     // read-modify-write and DEL: quorum read, compute, write; serialised
+  kModify,     // an atomic command, which the partition's leader executes
   kExplain,    // DEXPLAIN: every replica's state
   kSpread,     // WAIT: push the current state to all primaries and count their copies
 };
@@ -89,8 +90,8 @@ enum class Modification : uint8_t {
   kExpire,            // EXPIRE family, GETEX with a time; keeps every sibling
   kPersist,           // PERSIST, GETEX PERSIST
   kBitfield,          // SETBIT, BITFIELD; value: what encode_bitfield() made, as is the outcome's
-  kTransaction,       // EXEC after WATCH; value: what encode_program() made
-  kElements,          // on a hash or set; value: what encode_request() made
+  kProcedure,  // a script, EXEC or multi-key command; value: for ShardPorts::make_procedure()
+  kElements,   // on a hash or set; value: what encode_request() made
   kCarry,  // of a kPut: merges what the key was at its old place (Regrouping); value: that record
 };
 
@@ -108,11 +109,12 @@ inline constexpr uint16_t kExpireIfEarlier = 128;  // EXPIRE LT
 inline constexpr uint16_t kWantState = 256;
 // Beside kWantState: what a resolver makes of it in the outcome's value, if it makes one (COPY).
 inline constexpr uint16_t kWantResolved = 512;
-// Beside kWantState: Outcome::snapshot will do. Only reads have it, so it shares a write's bit.
-// Another node is answered by `integer`: the digest, or beside kWithoutValues the witness().
-inline constexpr uint16_t kTakesSnapshot = 8;
+// With kWantState and kWithoutValues (WATCH): for a large collection the outcome may be
+// `is_answered`, with the key's witness() in `integer`. Only reads have this flag, so it shares a
+// write's bit.
+inline constexpr uint16_t kWantFingerprint = 8;
 // kRead: the value holds a question (encode_question()), and the answer is wanted, not the state's
-// values. Who doesn't know this flag tells the full state.
+// values.
 inline constexpr uint16_t kWantAnswer = 1024;
 // kRead: the outcome's state is wanted without its values (EXISTS, TTL).
 inline constexpr uint16_t kWithoutValues = 2048;
@@ -170,16 +172,11 @@ struct Operation {
   uint64_t passed_on_ms() const { return expire_at_ms; }
   void set_passed_on_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
 
-  /// Of a transaction: it has lost against other writes before, and comes again at once if it does
-  /// so now. One that has a turn() does not.
-  bool will_try_again() const { return modification == Modification::kTransaction && integer == 1; }
-  void set_will_try_again(bool will) { integer = will ? 1 : 0; }
-
   /// Await::since of the client that has waited for the elements which this takes; 0: none has.
-  /// It is kept in `integer`, negated, where nodes of older versions pass over it.
+  /// It is kept in `integer`, negated.
   uint64_t turn() const {
     const bool may_take =
-        modification == Modification::kElements || modification == Modification::kTransaction;
+        modification == Modification::kElements || modification == Modification::kProcedure;
     return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
   }
   void set_turn(uint64_t turn) { integer = static_cast<int64_t>(0 - turn); }
@@ -208,12 +205,11 @@ enum class OutcomeCode : uint8_t {
   kStorageFull,  // this node's engine has no space, and no other node took over; nothing applied
   kStorageReadOnly,  // the same where its device lets nothing be written
   kTooManyElements,  // a collection would have more than kElementsMax; nothing applied
-  kMembersTooOld,    // an owner is of a version that can't run it; nothing applied
+  kBusyScript,       // a script has blocked the partition for too long; nothing applied
+  kBusyFunction,     // the same for a function
   kKeyMoves,  // it has not reached its new place (Regrouping); nothing applied. Never between nodes
-  // Nothing applied. Between nodes these are kTooLong and kStorageFull with `needed` 1, which all
-  // versions can read.
-  kRecordTooLarge,   // above kRecordBytesMax
-  kNoRoomForRecord,  // the coordinator's disk is not full, but would be
+  kRecordTooLarge,   // above kRecordBytesMax; nothing applied
+  kNoRoomForRecord,  // the coordinator's disk is not full, but would be; nothing applied
 };
 
 /// The parts of a quorum: any copies, primaries, synced copies.
@@ -247,9 +243,6 @@ struct Outcome {
                 // one sibling where a resolver made one of those alive
   ClientContext context;                // kPut, kRemove
   std::vector<ReplicaReport> replicas;  // kExplain
-  /// kTakesSnapshot: a large collection that this node holds; `state` has its head then. Never
-  /// sent.
-  std::shared_ptr<const Collection> snapshot;
 };
 
 /// An outcome that is an error.

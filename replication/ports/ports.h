@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -8,6 +9,7 @@
 #include "replication/ports/collection_change.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
+#include "replication/ports/procedure.h"
 #include "replication/ports/scan.h"
 
 namespace kindred {
@@ -104,6 +106,10 @@ class ShardPorts {
   /// A client of this node that waits for a key is to try again; `wait` is what Shard::await() was
   /// told by. Where clients can't wait there is nobody to be woken.
   virtual void wake(MessageId /*wait*/) {}
+
+  /// Decodes an operation with Modification::kProcedure, which outlives the result. Returns null if
+  /// it is malformed. The leader calls this when it queues the request, so thousands may exist.
+  [[nodiscard]] virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
 
   virtual void reply_repair(RepairToken token, const RepairReport& report) = 0;
 

@@ -142,16 +142,8 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   result.write.primary = spec.pw;
   result.write.durable = choose(spec.dw, defaults.durable, copies);
   // What it has to meet was written with the configured W: a larger one of its own helps no read.
-  const uint8_t earlier = KINDRED_BUG(modify_read_by_own_write)
-                              ? result.write.needed
-                              : std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
-  result.modify_read = std::max(result.read.needed, beside_write(replicas, earlier, copies));
-  if (KINDRED_BUG(look_by_shorter_list)) {
-    result.modify_read = std::max(result.read.needed, beside_write(copies, earlier, copies));
-  }
-  if (KINDRED_BUG(modify_without_quorum_read)) {
-    result.modify_read = 1;
-  }
+  const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
+  result.overlapping_read = std::max(result.read.needed, beside_write(replicas, earlier, copies));
   if (KINDRED_BUG(write_quorum_one_short)) {
     result.write.needed = std::max<uint8_t>(1, result.write.needed - 1);
   }
@@ -167,7 +159,9 @@ uint8_t fill_sources_needed(const QuorumDefaults& defaults, uint8_t replicas, ui
   if (KINDRED_BUG(fill_from_one)) {
     return std::min<uint8_t>(1, sources);
   }
-  return beside_write(replicas, std::max<uint8_t>(1, defaults.write), sources);
+  // Log entries commit on a majority even where W is larger.
+  const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
+  return beside_write(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
 }
 
 }  // namespace kindred

@@ -115,8 +115,7 @@ struct ResolvedQuorum {
   QuorumRule read;
   QuorumRule write;
   QuorumRule write_new;  // while the partition moves, of the new list; `write` is of the old then
-  uint8_t modify_read = 1;      // read-modify-write: max(R, N-W+1)
-  uint8_t modify_read_new = 1;  // while the partition moves, of the new list
+  uint8_t overlapping_read = 1;  // meets every acknowledged write: max(R, N-W+1)
   RuleError error = RuleError::kNone;
   uint8_t refused = 0;  // the number that was too large
 };

@@ -106,6 +106,8 @@ RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
   task.round = call.round;
   task.actor = core_.copies.at(call.partition).actor;
   task.in_use.assign(call.in_use.begin(), call.in_use.end());
+  std::ranges::transform(call.in_use, std::back_inserter(task.in_use), log_actor_of);
+  std::ranges::sort(task.in_use);
   task.items.resize(call.items.size());
   task.agreed.assign(call.items.size(), '\0');
   for (size_t i = 0; i < call.items.size(); ++i) {
@@ -124,8 +126,7 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   // No number is voted for twice, so it never stands for two lists.
   const bool is_new = call.round > std::max({mark.clean, mark.round, mark.bar});
   if (!may_vote(from, call.partition, call.epoch, call.document) || call.base != mark.round ||
-      !is_new || core_.awaits_decision(call.partition) ||
-      now.mono_us < core_.copies.at(call.partition).pulls_until_us) {
+      !is_new || now.mono_us < core_.copies.at(call.partition).pulls_until_us) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   take_items(make_task(from, call), now);
@@ -260,6 +261,10 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
   }
+  // A log entry that is applied later could bring back versions that this state has replaced.
+  if (core_.logs->may_apply(item.key.ref()) && !KINDRED_BUG(logged_key_reaped)) {
+    return;
+  }
   if (is_vote) {
     hold_item(call, index, state, mark, now);
   } else {
@@ -293,10 +298,6 @@ void RoundVoter::reap_item(Task& call, size_t index, const State& state, const L
                            Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
-  // A transaction that is yet to be stored here may bring versions that this state has replaced.
-  if (core_.guarded.contains_any({&key, 1}) && !KINDRED_BUG(guarded_key_reaped)) {
-    return;
-  }
   if (item.is_drop) {
     const bool is_gone = core_.commit(key, mark, LiveMark{}, std::string_view(),
                                       Durability::kMemory, 0, now) != StoreStatus::kFailed;

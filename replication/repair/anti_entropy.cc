@@ -45,7 +45,9 @@ void AntiEntropy::start_cycle(Now now) {
 
 void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
   Repair asked;
-  asked.token = token;
+  asked.done = [this, token](const RepairReport& report) {
+    core_.ports.reply_repair(token, report);
+  };
   asked.begun_before = begun_;
   asked.report.ok = core_.has_cluster() && partition < core_.copies.size() &&
                     core_.is_mine(partition) && core_.serves(partition);
@@ -62,6 +64,18 @@ void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
     return core_.ports.reply_repair(token, asked.report);
   }
   repairs_.emplace(partition, std::move(asked));
+  go_on(now);
+}
+
+void AntiEntropy::exchange(uint16_t partition, NodeId peer, Now now,
+                           std::function<void(bool ok)> done) {
+  const Pair pair{partition, peer};
+  std::erase(waiting_, pair);
+  waiting_.push_front(pair);
+  if (done) {
+    const auto report = [done = std::move(done)](const RepairReport& result) { done(result.ok); };
+    repairs_.emplace(partition, Repair{report, begun_, {pair}, {.ok = true}});
+  }
   go_on(now);
 }
 
@@ -138,7 +152,7 @@ void AntiEntropy::end_pair(const ExchangeEnd& end) {
       ++asked;
       continue;
     }
-    core_.ports.reply_repair(repair.token, repair.report);
+    repair.done(repair.report);
     asked = repairs_.erase(asked);
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -21,6 +22,9 @@ class AntiEntropy {
   void start_cycle(Now now);
   /// Shard::repair().
   void repair(uint16_t partition, RepairToken token, Now now);
+  /// Runs one exchange as soon as possible. `done` may be empty, and may be called within this
+  /// call.
+  void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done);
   void tick(Now now);
   void on_peer_down(NodeId peer, Now now);
   bool active() const {
@@ -45,7 +49,7 @@ class AntiEntropy {
     uint64_t number = 0;  // of all that began
   };
   struct Repair {
-    RepairToken token = 0;
+    std::function<void(const RepairReport&)> done;
     uint64_t begun_before = 0;  // exchanges up to this number may have compared too early
     std::vector<Pair> pairs;    // not yet ended
     RepairReport report;

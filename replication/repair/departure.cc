@@ -126,8 +126,7 @@ void Departure::read_page(uint16_t partition, Leaving& leaving, Now now) {
   FetchRange range = leaving.place.range(partition, next_id());
   range.entries_max = kDeparturePageEntriesMax;
   range.bytes_max = kDeparturePageBytesMax;
-  range.takes_outlines = std::ranges::all_of(
-      core_.holders(partition), [this](NodeId node) { return core_.sends_differences(node); });
+  range.takes_outlines = true;
   leaving.request = range.id;
   leaving.rounds = core_.rounds(partition);
   leaving.has_page = true;

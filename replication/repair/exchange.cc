@@ -251,7 +251,7 @@ void Exchanges::read_own(Exchange& exchange) {
   }
   range.entries_max = kOwnEntriesMax;
   range.bytes_max = kOwnBytesMax;
-  range.takes_outlines = core_.sends_differences(exchange.end.peer);
+  range.takes_outlines = true;
   exchange.is_waiting = true;
   exchange.own_rounds = core_.rounds(exchange.end.partition);
   core_.ports.read_range(range, exchange.id);
@@ -345,7 +345,7 @@ void Exchanges::fetch_some(Exchange& exchange) {
     fetch.epoch = exchange.epoch;
     fetch.key = key.key.ref();
     fetch.full_state = true;
-    fetch.unless_large = core_.sends_differences(exchange.end.peer);
+    fetch.unless_large = true;
     count_bytes(exchange, kMessageBytes + fetch.key.key.size());
     core_.ports.send(exchange.end.peer, fetch);
   }

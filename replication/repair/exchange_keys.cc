@@ -25,8 +25,7 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   if (!usable(from, reply.status) || !reply.has_record || !may_go_on(*exchange)) {
     return fail(*exchange);
   }
-  if (reply.record == kRecordLeftOut ||
-      (core_.large_keys.find(key->key.ref()) != nullptr && core_.sends_differences(from))) {
+  if (reply.record == kRecordLeftOut || core_.large_keys.find(key->key.ref()) != nullptr) {
     return catch_up(*key, from, now);
   }
   key->clean = reply.rounds.clean;

@@ -90,6 +90,7 @@ std::vector<Fill::List> Fill::lists(uint16_t partition) const {
 void Fill::forget_merged(PartitionFill& fill) {
   fill.merged.clear();
   fill.merged_filling.clear();
+  fill.log = {};
 }
 
 /// A source that is filling itself may have lost what it acknowledged: only where all are asked is
@@ -203,12 +204,12 @@ void Fill::ask(uint16_t partition, PartitionFill& fill, Now now) {
                          core_.copies.at(partition).state == CopyState::kFilling &&
                          next_source(partition, fill, 0) != 0;
   if (is_complete(partition, fill) && !wants_all) {
+    if (!core_.logs->has_reached(partition, fill.log, now)) {
+      return;  // With an older log, this replica could help to elect a leader that lacks entries.
+    }
     Copy& copy = core_.copies.at(partition);
     copy.state = CopyState::kWhole;
     copy.catches_up = false;
-    if (!KINDRED_BUG(new_copy_told_nothing)) {
-      core_.reckon_with_told(partition, now.cluster_ms);  // its sources may have been told more
-    }
     const bool has_merged = !fill.merged.empty() || !fill.merged_filling.empty();
     if (has_merged) {
       // What its sources vouch for it has too: it holds all that they held.
@@ -266,11 +267,7 @@ void Fill::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
   if (!usable) {
     return rewind(*fill);
   }
-  for (const ToldCeiling& ceiling : reply.ceilings) {
-    if (!KINDRED_BUG(ceilings_not_taken_over)) {
-      core_.take_over(reply.partition, ceiling);
-    }
-  }
+  fill->log = std::max(fill->log, reply.log);
   fill->is_source_whole = fill->is_source_whole && reply.status == FetchStatus::kOk;
   fill->page_clean = reply.rounds.clean;
   fill->clean = std::min(fill->clean, reply.rounds.clean);

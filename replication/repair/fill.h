@@ -47,6 +47,7 @@ class Fill {
     boost::container::flat_set<NodeId> merged;  // sources read to their end, whole all along
     std::map<NodeId, uint64_t> merged_filling;  // those that were not: asked again from then
     Epoch epoch = 0;                            // under which they were read
+    LogPosition log;                            // the latest position that a source had committed
     bool is_source_whole = true;                // said so in each page yet
     Progress progress;                          // its source: being read, 0: none
     NodeId last_source = 0;                     // the others are tried before it is again

@@ -1,5 +1,5 @@
 kindred_room(kindred_replica
-  HOT fetches.cc late_writes.cc replica.cc
-  WARM catch_ups.cc difference_answers.cc look_replica.cc look_turns.cc proposal_records.cc proposals.cc
+  HOT fetches.cc replica.cc
+  WARM catch_ups.cc difference_answers.cc
   COLD tree_answers.cc
   DEPENDS kindred_core)

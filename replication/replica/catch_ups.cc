@@ -78,9 +78,6 @@ void CatchUps::begin(Run& run, Now now) {
   run.record = Value();
   if (run.kind == Kind::kInvite) {
     ask(run, now);
-  } else if (run.kind == Kind::kMirror) {
-    HeldKey held{{}, core_.mirrors.find(run.key.ref())};
-    begin_walk(run, held, now);
   } else if (core_.takes_writes()) {
     load(run, now, &CatchUps::begin_walk);
   } else {
@@ -112,9 +109,7 @@ void CatchUps::begin_walk(Run& run, HeldKey& held, Now now) {
 }
 
 void CatchUps::set_walk(Run& run, const Collection& own) const {
-  using Aim = DifferenceWalk::Aim;
-  run.walk.emplace(own, core_.config.difference_limits,
-                   run.kind == Kind::kMirror ? Aim::kCopy : Aim::kMerge);
+  run.walk.emplace(own, core_.config.difference_limits);
 }
 
 void CatchUps::ask(Run& run, Now now) {
@@ -202,9 +197,6 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     core_.large.note_moved(key.hash);
     core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
-  if (run.kind == Kind::kMirror && reply.type == kTypeString) {
-    return end(run, /*ok=*/false, now);
-  }
   if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
     return load(run, now, &CatchUps::store);  // the peer has not done yet what was agreed
   }
@@ -226,18 +218,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   if (!run.walk->is_done()) {
     return ask(run, now);
   }
-  run.kind == Kind::kMirror ? keep_mirror(run, now) : load(run, now, &CatchUps::store);
-}
-
-void CatchUps::keep_mirror(Run& run, Now now) {
-  const Collection& copy = run.walk->merged();
-  run.result.mirror = std::make_shared<const Collection>(copy);
-  if (Collection* kept = core_.mirrors.find(run.key.ref()); kept != nullptr) {
-    *kept = copy;
-  } else {
-    core_.mirrors.add(run.key.ref(), copy);
-  }
-  end(run, copy.digest() == run.digest, now);
+  load(run, now, &CatchUps::store);
 }
 
 /// In one step: a copy that had some pages would lack elements that its context knows of.

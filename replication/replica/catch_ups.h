@@ -21,13 +21,12 @@ struct CaughtUp {
   bool has_news = false;  // this copy has changed by it
   bool is_ahead = false;  // and holds something that the other did not
   State head;             // the other's context and floor
-  LargeKeys::Shared mirror;  // of CatchUps::mirror()
-  uint64_t bytes = 0;        // both ways
+  uint64_t bytes = 0;     // both ways
 };
 
 /// Brings two copies of a key together of which one at least is a large collection, at the cost of
-/// what differs (docs/design/large-collections.md). Only with peers for which
-/// ShardCore::sends_differences(). Those who ask for one key and peer meanwhile share the next one.
+/// what differs (docs/design/large-collections.md). Those who ask for one key and peer meanwhile
+/// share the next one.
 class CatchUps {
  public:
   /// Called once, and never within the call that asks. May be empty.
@@ -47,11 +46,6 @@ class CatchUps {
   enum class Await : uint8_t { kOwnCopy, kBothCopies };
   /// The first, and then the second if the peer lacks something.
   void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then);
-  /// Makes what ShardCore::mirrors has of the key the same as the peer's collection. Stores
-  /// nothing, so this node need not own the key. Fails where the peer has no large collection.
-  void mirror(const KeyRef& key, NodeId peer, Now now, Then then) {
-    add(key, peer, Kind::kMirror, now, std::move(then));
-  }
 
   void on_reply(NodeId from, const DifferenceReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
@@ -59,7 +53,7 @@ class CatchUps {
   bool active() const { return !runs_.empty(); }
 
  private:
-  enum class Kind : uint8_t { kPull, kInvite, kMirror };
+  enum class Kind : uint8_t { kPull, kInvite };
   using Name = std::tuple<std::string, NodeId, Kind>;  // key, peer
   /// While these stay, the copy has lost nothing of what it held, and nothing of that has died.
   struct Premises {
@@ -99,7 +93,6 @@ class CatchUps {
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now));
   void begin_walk(Run& run, HeldKey& held, Now now);
   void set_walk(Run& run, const Collection& own) const;
-  void keep_mirror(Run& run, Now now);
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);

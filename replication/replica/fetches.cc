@@ -5,22 +5,41 @@
 
 namespace kindred {
 
-[[gnu::noinline, gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
+[[gnu::noinline, gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
   if (core_.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }
   if (!core_.has_cluster()) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
   }
+  // Only clients' reads wait. Repairs copy what is stored, and a leader has the entries itself.
+  if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
+    if (const auto entries = core_.logs->pending(message.key); entries) [[unlikely]] {
+      return read_when_decided(from, message, entries);
+    }
+  }
+  read_copy(from, message);
+}
+
+[[gnu::noinline]] void Replica::read_when_decided(NodeId from, const Fetch& message,
+                                                  const PartitionLogs::Pending& entries) {
+  KeyHolder key;
+  key.assign(message.key);
+  core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
+    fetch.key = key.ref();
+    fetch.is_undecided = !is_decided;
+    read_copy(from, fetch);
+  });
+}
+
+void Replica::read_copy(NodeId from, const Fetch& message) {
   if (const auto agreed = agreement(from, message.key.partition, message.epoch);
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
   }
-  if (message.ended_ms != 0 && core_.tell_end(message.key, message.ended_ms, now) != 0) {
-    return fail_fetch(from, message.id, FetchStatus::kBehind);
-  }
   if (const Collection* large = core_.large_keys.find(message.key);
-      large != nullptr && (!message.full_state || message.unless_large)) [[unlikely]] {
+      large != nullptr && (!message.full_state || message.unless_large) &&
+      !core_.is_stranded(message.key)) [[unlikely]] {
     return answer_of_large(from, message, *large);
   }
   State state;
@@ -40,6 +59,7 @@ FetchReply Replica::begin_reply(const Fetch& message) const {
   FetchReply reply;
   reply.id = message.id;
   reply.rounds = core_.rounds(message.key.partition);
+  reply.is_undecided = message.is_undecided;
   const bool filling = core_.copies.at(message.key.partition).state != CopyState::kWhole;
   if (filling && !KINDRED_BUG(filling_copy_reads)) {
     reply.status = FetchStatus::kFilling;
@@ -63,6 +83,11 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
 }
 
 void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
+  if (core_.is_stranded(message.key)) [[unlikely]] {
+    State complete = state;
+    core_.logs->merge_stranded(message.key, &complete);
+    return answer_with_state(from, message, complete);
+  }
   if (state.siblings.size() >= core_.config.large_elements_min &&
       (!message.full_state || message.unless_large)) [[unlikely]] {
     // It is kept, or each read would load all of it.
@@ -70,6 +95,10 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
       return answer_of_large(from, message, *large);
     }
   }
+  answer_with_state(from, message, state);
+}
+
+void Replica::answer_with_state(NodeId from, const Fetch& message, const State& state) {
   if (!message.full_state) {
     return tell_digest(from, message, digest(state));
   }
@@ -147,7 +176,7 @@ void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) 
   core_.ports.send(from, reply);
 }
 
-void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
+void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   FetchRangeReply refusal;
   refusal.id = message.id;
   refusal.partition = message.partition;
@@ -164,9 +193,12 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
     refusal.status = fetch_status(agreed);
     return core_.ports.send(from, refusal);
   }
-  const bool is_too_early = TableId::kind_of(message.id) == IdKind::kFill &&
-                            core_.awaits_decision(message.partition) &&
-                            !KINDRED_BUG(filled_before_the_decision);
+  // The log brings a new replica all entries from its first page on.
+  const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kFill;
+  const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
+  LogPosition log;
+  const bool is_too_early =
+      starts_bootstrap && !core_.logs->bootstrap_position(message.partition, &log, now);
   if (table_.size() >= kTasksMax || is_too_early) {
     refusal.status = FetchStatus::kOverloaded;
     return core_.ports.send(from, refusal);
@@ -175,11 +207,29 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message) {
   task.kind = Task::Kind::kRange;
   task.from = from;
   task.range = message;
-  task.range.takes_outlines = core_.sends_differences(from);
+  task.range.takes_outlines = true;
+  task.log = log;
   task.rounds = core_.rounds(message.partition);
   task.record = Value::copied(message.after_key);
   task.range.after_key = task.record.bytes();
-  core_.ports.read_range(task.range, task.id);
+  read_range(task);
+}
+
+void Replica::read_range(Task& task) {
+  const uint16_t partition = task.range.partition;
+  const auto entries = core_.logs->pending(partition);
+  // A replica that does not know the reap round yet applies nothing, and may wait for the
+  // requester.
+  if (!entries || !core_.copies.at(partition).knows_round) {
+    return core_.ports.read_range(task.range, task.id);
+  }
+  core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
+    const bool is_stored = is_decided && core_.takes_writes();
+    if (!is_stored && TableId::kind_of(task.range.id) == IdKind::kFill) {
+      return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
+    }
+    core_.ports.read_range(task.range, task.id);
+  });
 }
 
 }  // namespace kindred

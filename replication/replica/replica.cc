@@ -185,16 +185,6 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
   return AckStatus::kStored;
 }
 
-AckStatus Replica::read_entry(const LookedWrite& write, size_t index, const KeyRef& key,
-                              Incoming* incoming, Now now) {
-  const AckStatus status = read(key, write.entries[index].record, incoming, now);
-  if (!incoming->is_flushed || write.dot.stamp <= core_.dead().up_to(key)) {
-    return status;
-  }
-  *incoming = Incoming{};
-  return AckStatus::kStored;
-}
-
 /// Reads the state that came; false where it was refused. What a flush made dead is not
 /// acknowledged, but the flush is told of, so that a register write is stamped again above it.
 bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
@@ -245,41 +235,6 @@ StoreStatus Replica::merge_in(const KeyRef& key, HeldKey& held, const Incoming& 
   return merge_in(key, held.state, incoming, record, durability, token, now);
 }
 
-std::optional<Dot> Replica::missing_basis(const LookedWrite& write, size_t index,
-                                          const HeldKey& held) {
-  const CausalContext& known = held.state.context;
-  if (write.follows[index] > known.stamp_of(write.dot.actor) + 1 &&
-      !KINDRED_BUG(change_without_its_basis)) {
-    return Dot{write.follows[index] - 1, write.dot.actor};
-  }
-  for (const Basis& basis : write.bases) {
-    if (basis.entry == index && !known.vector_covers(basis.dot) &&
-        !KINDRED_BUG(change_without_others_writes)) {
-      return basis.dot;
-    }
-  }
-  return std::nullopt;
-}
-
-/// A change without its basis merges as any state does: its dots stay single ones.
-StoreStatus Replica::store_entry(const LookedWrite& write, size_t index, const KeyRef& key,
-                                 HeldKey& held, const Incoming& incoming, StoreToken token,
-                                 Now now) {
-  if (write.follows.empty() || write.follows[index] == 0 || missing_basis(write, index, held)) {
-    return merge_in(key, held, incoming, write.entries[index].record, write.durability, token, now);
-  }
-  const State& change = incoming.state;
-  const Dot& dot = write.dot;
-  const Durability durability = durability_of(write.durability);
-  if (held.large != nullptr && Collection::is_change(change) && held.large->takes(change)) {
-    return core_.commit_change(key, *held.large, change, dot, durability, token, now);
-  }
-  held.take_full_state();
-  State merged = merge(held.state, change);
-  merged.context.raise(dot.actor, dot.stamp);
-  return core_.commit_state(key, live_mark(held.state), merged, durability, token, now);
-}
-
 void Replica::apply(NodeId from, const Replicate& message, const State& held, Now now) {
   Incoming incoming;
   if (!take_in(from, message, &incoming, now)) {
@@ -287,9 +242,7 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   }
   ReplicateAck ack = ack_of(message, held);
   ack.status = held_status(message.key.partition);
-  if (!KINDRED_BUG(told_dot_kept_secret)) {
-    ack.highest = std::max(ack.highest, core_.told(message.key));
-  }
+  core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
   if (KINDRED_BUG(ack_before_store)) {
     acknowledge(from, ack);
     ack.id = 0;
@@ -321,7 +274,8 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   HeldKey held{large.head(), &large};
   ReplicateAck ack = ack_of(message, held.state);
   ack.status = held_status(message.key.partition);
-  ack.highest = std::max(held.highest_dot(), core_.told(message.key));
+  ack.highest = held.highest_dot();
+  core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
   if (!includes(held.state, incoming.state)) {
     core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
                             now);
@@ -467,7 +421,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
 
 void Replica::on_large_loaded(uint64_t id, Now now) {
   if (Task* task = table_.find(id); task != nullptr) {
-    task->kind == Task::Kind::kFetch ? on_fetch(task->from, task->fetch, now)
+    task->kind == Task::Kind::kFetch ? read_copy(task->from, task->fetch)
                                      : on_replicate(task->from, task->replicate, now);
     table_.free(*task);
   }
@@ -483,6 +437,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.partition = task->range.partition;
   reply.done = done;
   reply.rounds = task->rounds;
+  reply.log = task->log;
   const bool whole = core_.copies.at(task->range.partition).state == CopyState::kWhole;
   reply.status = !ok ? FetchStatus::kFailed : whole ? FetchStatus::kOk : FetchStatus::kFilling;
   if (core_.rounds(task->range.partition).committed != task->rounds.committed &&
@@ -518,13 +473,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     }
     reply.entries = stripped;
   }
-  std::vector<ToldCeiling> ceilings;
   if (TableId::kind_of(reply.id) == IdKind::kFill) {
-    if (reply.done && core_.skills_of(task->from).ceilings) {
-      ceilings = core_.ceilings_above(reply.partition,
-                                      stamp_at_ms(core_.now_ms + ShardCore::kToldAheadMs));
-      reply.ceilings = ceilings;
-    }
     for (const RangeEntry& entry : reply.entries) {
       core_.budget.spend_for_peer(BackgroundWork::kTransfers,
                                   BackgroundBudget::kBytesPerKey + entry.record.size());

@@ -17,7 +17,7 @@ class Replica {
 
   void on_replicate(NodeId from, const Replicate& message, Now now);
   void on_fetch(NodeId from, const Fetch& message, Now now);
-  void on_fetch_range(NodeId from, const FetchRange& message);
+  void on_fetch_range(NodeId from, const FetchRange& message, Now now);
   /// Keys may be of other partitions than before: those of what waits for the engine are, too.
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
@@ -28,7 +28,7 @@ class Replica {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
 
-  // The rules by which copies take part, also in what LookReplica serves.
+  // The rules by which copies take part.
 
   enum class Agreement : uint8_t { kSame, kStale, kBehind, kNotHeld };
   /// Whether a request made under epoch `theirs` may be served.
@@ -48,10 +48,6 @@ class Replica {
   /// kStored, or why it can't be taken in.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
-  /// The same for an entry of a write. What that only read may be dead while the write is not:
-  /// nothing of it comes in then.
-  [[nodiscard]] AckStatus read_entry(const LookedWrite& write, size_t index, const KeyRef& key,
-                                     Incoming* incoming, Now now);
   /// Above all that the last flush made dead.
   Dot flush_dot() const;
   /// Stores what the copy makes of what it holds and what came. `record`: of `incoming`, as it
@@ -63,13 +59,6 @@ class Replica {
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
-  /// The same of an entry of a write, which may be a change of a large collection.
-  [[nodiscard]] StoreStatus store_entry(const LookedWrite& write, size_t index, const KeyRef& key,
-                                        HeldKey& held, const Incoming& incoming, StoreToken token,
-                                        Now now);
-  /// Of an entry that is a change: something that it was computed on, and the copy lacks.
-  static std::optional<Dot> missing_basis(const LookedWrite& write, size_t index,
-                                          const HeldKey& held);
 
  private:
   /// Tasks that may wait for the engine; beyond, peers are told that this node is overloaded.
@@ -86,8 +75,10 @@ class Replica {
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
-    Rounds rounds;  // kRange: when it was asked for
+    Rounds rounds;    // kRange: when it was asked for
+    LogPosition log;  // kRange: FetchRangeReply::log
     ReplicateAck ack;
+
     void reset() {}
     void let_go() { record = Value{}; }
   };
@@ -102,12 +93,16 @@ class Replica {
   Durability durability_of(Durability asked) const;
   void end_store(Task& task, StoreStatus status, const ReplicateAck& ack);
   void end_actor(const KeyRef& key);
+  void read_copy(NodeId from, const Fetch& message);
+  void read_when_decided(NodeId from, const Fetch& message, const PartitionLogs::Pending& entries);
+  void read_range(Task& task);
   void fetch_from_hints(NodeId from, const Fetch& message);
   void answer_from_hints(NodeId from, const Fetch& message, const State& state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
   void tell_digest(NodeId from, const Fetch& message, Digest digest);
   void answer_of_large(NodeId from, const Fetch& message, const Collection& large);
+  void answer_with_state(NodeId from, const Fetch& message, const State& state);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
   /// Null where too many are under way already: the asker has been told then.
   Task* begin_fetch(NodeId from, const Fetch& message);

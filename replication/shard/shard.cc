@@ -32,12 +32,14 @@ bool has_to_catch_up(const ClusterDocument& cluster, uint16_t partition, NodeId 
 Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRecordPorts* large)
     : core_(config, self, ports, large),
       loads_(core_),
-      turns_(core_),
       replica_(core_),
       catch_ups_(core_, replica_, loads_),
       difference_answers_(core_, replica_, loads_, catch_ups_),
-      look_replica_(core_, replica_, loads_, turns_, catch_ups_),
-      coordinator_(core_, replica_, loads_, turns_, look_replica_.proposals(), catch_ups_),
+      leadership_(core_, loads_, replica_, catch_ups_,
+                  [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
+                    anti_entropy_.exchange(partition, peer, now, std::move(done));
+                  }),
+      coordinator_(core_, replica_, loads_, catch_ups_, leadership_),
       fill_(core_, catch_ups_),
       departure_(core_, catch_ups_, coordinator_),
       handoff_(core_, replica_),
@@ -65,10 +67,6 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   const bool has_split = !is_first && core_.copies.size() > known_before;
   if (has_split) {
     split_copies(known_before);
-  }
-  if (is_first && core_.config.has_run_before) {
-    look_replica_.proposals().forget_up_to(stamp_at_ms(now.cluster_ms + ShardCore::kToldAheadMs));
-    core_.reckon_with_start(now);
   }
   bool any_changed = false;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
@@ -100,6 +98,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
     coordinator_.on_new_partitions();
     replica_.on_new_partitions();
   }
+  leadership_.on_new_cluster(now);
   coordinator_.on_new_cluster(now);
   scanner_.on_new_cluster(now);
   waits_.on_new_cluster();
@@ -190,6 +189,7 @@ void Shard::note_round_known(Copy& copy, bool is_first, CopyState before) {
 
 void Shard::set_alive(NodeId peer, bool alive, Now now) {
   core_.set_up(peer, alive);
+  leadership_.on_liveness_changed(peer, now);
   if (!alive && core_.has_cluster()) {
     coordinator_.on_peer_down(peer, now);
     scanner_.on_peer_down(peer, now);
@@ -199,7 +199,6 @@ void Shard::set_alive(NodeId peer, bool alive, Now now) {
     anti_entropy_.on_peer_down(peer, now);
     reaper_.on_peer_down(peer, now);
     waits_.on_peer_down(peer);
-    look_replica_.late_writes().on_peer_down(peer);
   } else if (alive) {
     coordinator_.on_peer_up(now);
     handoff_.on_peer_up(peer);
@@ -248,16 +247,11 @@ void Shard::submit_scan(ClientToken token, const ScanRequest& request, Now now) 
 
 void Shard::stored(StoreToken token, bool ok, Now now) {
   switch (TableId::kind_of(token)) {
-    case IdKind::kBatch:
-      return coordinator_.batches().on_stored(token, ok, now);
-    case IdKind::kLookedWrite:
-      return look_replica_.on_stored(token, ok, now);
+    case IdKind::kLog:
+    case IdKind::kLogApply:
+      return leadership_.on_stored(token, ok);
     case IdKind::kCatchUp:
       return catch_ups_.on_stored(token, ok, now);
-    case IdKind::kCeiling:
-      return core_.on_ceilings_stored(token, ok);
-    case IdKind::kProposal:
-      return look_replica_.proposals().on_stored(token, ok, now);
     case IdKind::kReap:
     case IdKind::kRoundVote:
       return reaper_.on_stored(token, ok, now);
@@ -281,7 +275,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case IdKind::kHandoffRead:
     case IdKind::kTreeAnswer:
     case IdKind::kLoad:
-    case IdKind::kLateWrite:
+    case IdKind::kForward:
+    case IdKind::kKeyCheck:
     case IdKind::kExpiry:
       return;  // they wait for no store
   }
@@ -346,12 +341,11 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kHandoffRead:
     case IdKind::kTreeAnswer:
     case IdKind::kCoordinated:
-    case IdKind::kBatch:
-    case IdKind::kLookedWrite:
-    case IdKind::kLateWrite:
+    case IdKind::kLog:
+    case IdKind::kLogApply:
+    case IdKind::kForward:
+    case IdKind::kKeyCheck:
     case IdKind::kExpiry:
-    case IdKind::kProposal:
-    case IdKind::kCeiling:
     case IdKind::kCatchUp:
       return;  // they load nothing by themselves
   }
@@ -389,12 +383,12 @@ void Shard::found_corrupt(const KeyRef& key) {
   }
   ++core_.metrics.quarantined_records;  // it was not counted among the hints
   const bool is_mark = key.hint_for == kRoundMarks;
-  if (!is_mark && key.hint_for != kProposals) {
+  if (!is_mark && key.hint_for != kLogRecords) {
     return core_.ports.quarantine(key);
   }
   // A mark: where the copies stood is not known any more; they are filled again, once an owner
-  // told. A proposal: they must not answer looks before they were filled from those that know the
-  // decision.
+  // told. A log record: the replicas may have forgotten a promise, so they must be bootstrapped
+  // before they vote again.
   bool any_fills = false;
   for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
     const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
@@ -452,11 +446,10 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kHandoff:
     case IdKind::kRoundVote:
     case IdKind::kLoad:
-    case IdKind::kBatch:
-    case IdKind::kLookedWrite:
-    case IdKind::kLateWrite:
-    case IdKind::kProposal:
-    case IdKind::kCeiling:
+    case IdKind::kLog:
+    case IdKind::kLogApply:
+    case IdKind::kForward:
+    case IdKind::kKeyCheck:
     case IdKind::kCatchUp:
       return;  // they read no ranges here
   }
@@ -464,16 +457,11 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
 
 void Shard::tick(Now now) {
   core_.now_ms = now.cluster_ms;
-  if (core_.awaits_time() && core_.knows_time) {
-    core_.reckon_with_clock(now);
-  }
   core_.budget.tick(now.mono_us);
   core_.trim_large_keys();
   catch_ups_.tick(now);
   difference_answers_.tick(now);
-  look_replica_.late_writes().tick(now);
-  look_replica_.proposals().tick(now);
-  turns_.tick(now);
+  leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
   if (core_.takes_writes()) {
@@ -501,8 +489,7 @@ void Shard::tell_whether_it_may_go() {
 }
 
 bool Shard::has_late_writes() const {
-  if (core_.hints.pending_count() != 0 ||
-      core_.guarded.any_of([](const GuardedKeys::Guard& guard) { return guard.is_overdue; })) {
+  if (core_.hints.pending_count() != 0) {
     return true;
   }
   if (!core_.has_cluster() || cluster().regrouping.phase != Regrouping::Phase::kClosing) {
@@ -514,7 +501,7 @@ bool Shard::has_late_writes() const {
     return before.slot_of(database, key_name(key.key)) !=
            after.slot_of(database, key_name(key.key));
   };
-  return look_replica_.proposals().any_key(moves) || coordinator_.any_modified_key(moves);
+  return leadership_.may_write(moves) || coordinator_.any_modified_key(moves);
 }
 
 bool Shard::may_go() const {
@@ -523,12 +510,11 @@ bool Shard::may_go() const {
 }
 
 bool Shard::needs_tick() const {
-  return core_.awaits_time() || !turns_.idle() || look_replica_.late_writes().active() ||
-         !coordinator_.idle() || look_replica_.proposals().size() != 0 || !scanner_.idle() ||
-         fill_.active() || departure_.active() || sweep_.active() || handoff_.active() ||
-         tree_keeper_.active() || anti_entropy_.active() || waits_.active() ||
-         catch_ups_.active() || difference_answers_.active() || core_.large_keys.needs_care() ||
-         core_.mirrors.needs_care() || (core_.has_cluster() && reaper_.active());
+  return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() || fill_.active() ||
+         departure_.active() || sweep_.active() || handoff_.active() || tree_keeper_.active() ||
+         anti_entropy_.active() || waits_.active() || catch_ups_.active() ||
+         difference_answers_.active() || core_.large_keys.needs_care() ||
+         (core_.has_cluster() && reaper_.active());
 }
 
 /// The partition's copy, in which a start found something.
@@ -547,9 +533,8 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     core_.restore_mark(key.partition, state);
     return true;
   }
-  if (key.hint_for == kProposals) {
-    look_replica_.proposals().restore(key, state, now);
-    return true;
+  if (key.hint_for == kLogRecords) {
+    return leadership_.restore(key, state);
   }
   if (key.hint_for != 0) {
     core_.hints.stored(key, HintMark{}, hint_mark(key, state));

@@ -5,6 +5,7 @@
 #include <span>
 #include <vector>
 
+#include "replication/atomic/leadership.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/scanner.h"
@@ -25,8 +26,6 @@
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
 #include "replication/replica/difference_answers.h"
-#include "replication/replica/look_replica.h"
-#include "replication/replica/look_turns.h"
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_answers.h"
 #include "replication/waiting/key_waits.h"
@@ -63,29 +62,26 @@ class Shard {
   void set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyState fresh_copies, Now now);
   /// The node's opinion of a peer. A peer that goes down fails what waits for it.
   void set_alive(NodeId peer, bool alive, Now now);
-  /// Whether the peer knows looks. Nodes of the version before don't: while an owner is one of
-  /// them, the others leave read-modify-writes of its keys to it. Unless told, each does.
-  void set_skills(NodeId peer, PeerSkills skills) { core_.set_skills(peer, skills); }
-  /// More requests are about to come, and nothing leaves before them. So no batch of
-  /// read-modify-writes begins until begin_batches(): the first request of a key would go alone.
-  void hold_batches() {
-    if (core_.has_cluster() && cluster().members.size() > 1) {
-      coordinator_.batches().hold();
-    }
-  }
   /// Requests for these keys are about to come. GCC would drop a call that only prefetches.
   [[gnu::always_inline]] void prefetch(std::span<const KeyRef> keys) const {
     for (const KeyRef& key : keys) {
       core_.prefetch(key.partition);
     }
   }
-  /// False where none had waited.
-  bool begin_batches(Now now) { return coordinator_.batches().let_begin(now); }
+  /// Executes the requests that wait at this shard's leaders, and sends what the turn has produced.
+  /// Call it at the end of each turn, with wake_clients(), until both return false.
+  bool run_leaders(Now now) {
+    core_.now_ms = now.cluster_ms;
+    return leadership_.run(now);
+  }
+  /// Lets the next run_leaders() resume the partition's suspended procedure. This is not a step, so
+  /// a port or a procedure may call it.
+  void wake_procedure(uint16_t partition) { leadership_.wake_procedure(partition); }
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.
   void drain() { core_.draining = true; }
-  /// Whether writes may still come whose requests are answered: hints, or votes that are overdue.
-  /// While a regrouping closes, all votes and requests on keys that move: who asked may have given
-  /// up.
+  /// Whether a write may still arrive although its request is over. That is so for hints and, while
+  /// a
+  /// regrouping closes, for log entries and atomic requests on the keys that move.
   bool has_late_writes() const;
   /// Before a restart: other replicas coordinate, as long as there are any, and have the hints.
   void yield() {
@@ -111,8 +107,8 @@ class Shard {
   }
 
   /// A client's request on a key of this shard's partitions. Answered once through
-  /// ShardPorts::reply, perhaps within this call. Those of one `connection` on one key keep their
-  /// order.
+  /// ShardPorts::reply, perhaps within this call. Those of one `connection` on one partition keep
+  /// their order.
   void submit(ClientToken token, const Operation& operation, Now now,
               ConnectionId connection = kNoConnection);
   /// A page of keys in a partition of this shard, answered through ShardPorts::reply_scan.
@@ -151,7 +147,7 @@ class Shard {
   void start_reaping(Now now) {
     reaper_.start_cycle(now);
     waits_.drop_silent(now);
-    core_.mirrors.drop_unused();
+    leadership_.expire_histories(now);
   }
   /// Compares this shard's copies with the other owners', and brings together what differs; the
   /// driver calls it every anti-entropy-interval-ms. While a cycle is under way, a call changes
@@ -207,9 +203,7 @@ class Shard {
   /// Who asked for what goes by this id, in messages and in stores; null where nothing does any
   /// more. May be called within a step. Good until the next one.
   const Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
-  size_t operations_in_flight() const {
-    return coordinator_.in_flight() + replica_.in_flight() + look_replica_.in_flight();
-  }
+  size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
   /// The engine has begun to read a huge collection, or has ended that.
   void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
   /// What a load found, where another thread has made a collection of it. It is kept in memory
@@ -238,11 +232,7 @@ class Shard {
   void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
   void receive_one(NodeId from, const RoundCall& message, Now now);
   void receive_one(NodeId from, const RoundReply& message, Now now);
-  void receive_one(NodeId from, const Look& message, Now now);
-  void receive_one(NodeId from, const LookReply& message, Now now);
-  void receive_one(NodeId from, const LookedWrite& message, Now now);
-  void receive_one(NodeId from, const Proposal& message, Now now);
-  void receive_one(NodeId from, const Votes& message, Now now);
+  void receive_one(NodeId from, const LeaderMessage& message, Now now);
   void receive_one(NodeId from, const Await& message, Now now);
   void receive_one(NodeId from, const Wake& message, Now now);
   void receive_one(NodeId from, const DifferenceFetch& message, Now now);
@@ -261,11 +251,10 @@ class Shard {
 
   ShardCore core_;
   KeyLoads loads_;
-  LookTurns turns_;
   Replica replica_;
   CatchUps catch_ups_;
   DifferenceAnswers difference_answers_;
-  LookReplica look_replica_;
+  Leadership leadership_;
   Coordinator coordinator_;
   Fill fill_;
   Departure departure_;

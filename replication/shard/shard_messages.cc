@@ -7,6 +7,7 @@ namespace kindred {
 
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
+  leadership_.monitor().on_message(from, now);
   visit_message([this, from, now](const auto& one) { receive_one(from, one, now); }, message);
 }
 
@@ -21,8 +22,6 @@ void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
     handoff_.on_ack(from, message, now);
   } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
     anti_entropy_.step(now, [&](Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
-  } else if (TableId::kind_of(message.id) == IdKind::kBatch) {
-    coordinator_.batches().on_ack(from, message, now);
   } else {
     coordinator_.on_ack(from, message, now);
   }
@@ -38,8 +37,8 @@ void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
   } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
     anti_entropy_.step(now,
                        [&](Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
-  } else if (TableId::kind_of(message.id) == IdKind::kLateWrite) {
-    look_replica_.late_writes().on_reply(from, message, now);
+  } else if (TableId::kind_of(message.id) == IdKind::kKeyCheck) {
+    leadership_.key_checks().on_reply(from, message, now);
   } else {
     coordinator_.on_fetch_reply(from, message, now);
   }
@@ -81,8 +80,8 @@ void Shard::receive_one(NodeId from, const PassOnReply& message, Now now) {
   coordinator_.on_pass_on_reply(from, message, now);
 }
 
-void Shard::receive_one(NodeId from, const FetchRange& message, Now) {
-  replica_.on_fetch_range(from, message);
+void Shard::receive_one(NodeId from, const FetchRange& message, Now now) {
+  replica_.on_fetch_range(from, message, now);
 }
 
 void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
@@ -119,24 +118,8 @@ void Shard::receive_one(NodeId from, const RoundReply& message, Now now) {
   reaper_.on_reply(from, message, now);
 }
 
-void Shard::receive_one(NodeId from, const Look& message, Now now) {
-  look_replica_.on_look(from, message, now);
-}
-
-void Shard::receive_one(NodeId from, const LookReply& message, Now now) {
-  coordinator_.batches().on_look_reply(from, message, now);
-}
-
-void Shard::receive_one(NodeId from, const LookedWrite& message, Now now) {
-  look_replica_.on_write(from, message, now);
-}
-
-void Shard::receive_one(NodeId from, const Proposal& message, Now now) {
-  look_replica_.on_proposal(from, message, now);
-}
-
-void Shard::receive_one(NodeId from, const Votes& message, Now now) {
-  look_replica_.proposals().on_votes(from, message, now);
+void Shard::receive_one(NodeId from, const LeaderMessage& message, Now now) {
+  leadership_.receive(from, message, now);
 }
 
 void Shard::receive_one(NodeId from, const Await& message, Now now) {

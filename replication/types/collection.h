@@ -103,11 +103,6 @@ class Collection {
   /// Takes in another's context and floor. Adds the dots of what goes with that to `removed`, which
   /// may be null.
   void join_head(const State& other, std::vector<Dot>* removed = nullptr);
-  /// For a copy of another collection, once it has the same siblings.
-  void set_head(const State& other) {
-    head_.context = other.context;
-    head_.floor = other.floor;
-  }
   /// kindred::prune(). Looks at every element.
   bool prune(std::span<const ActorId> in_use);
 

@@ -71,15 +71,14 @@ class Slice {
 
 /// The merge within one range, in which the other side has `listed`. Leaves the head.
 void merge_range(Collection* into, const StampRange& range, const State& head,
-                 std::span<const Sibling> listed, DifferenceWalk::Aim aim) {
-  const bool copies = aim == DifferenceWalk::Aim::kCopy;
+                 std::span<const Sibling> listed) {
   std::vector<const Sibling*> gone;
   auto theirs = listed.begin();
   Slice(*into, range).visit([&](const Sibling& own) {
     while (theirs != listed.end() && theirs->dot < own.dot) {
       ++theirs;
     }
-    const bool is_dead = copies || head.context.covers(own.dot) || own.dot < head.floor;
+    const bool is_dead = head.context.covers(own.dot) || own.dot < head.floor;
     if ((theirs == listed.end() || theirs->dot != own.dot) &&
         (is_dead || KINDRED_BUG(difference_drops_unseen)) &&
         !KINDRED_BUG(difference_keeps_removed)) {
@@ -91,7 +90,7 @@ void merge_range(Collection* into, const StampRange& range, const State& head,
     into->remove(sibling);
   }
   for (const Sibling& sibling : listed) {
-    if (copies ? into->find(sibling.dot) == nullptr : into->is_news(sibling.dot)) {
+    if (into->is_news(sibling.dot)) {
       into->add(sibling);
     }
   }
@@ -188,7 +187,7 @@ void merge_into(Collection* into, const State& other) {
     return;
   }
   merge_range(into, {0, other.highest_stamp()}, other,
-              {other.siblings.data(), other.siblings.size()}, DifferenceWalk::Aim::kMerge);
+              {other.siblings.data(), other.siblings.size()});
   into->join_head(other);
 }
 
@@ -223,8 +222,8 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
 }
 
 /// Mostly a copy lacks the newest elements, and that is told by the first page.
-DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits, Aim aim)
-    : own_(own), limits_(limits), aim_(aim), merged_(own) {
+DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
+    : own_(own), limits_(limits), merged_(own) {
   const StampRange held{0, std::min(own.highest_dot().stamp, StampRange().last - 1)};
   std::vector<StampRange> ranges;
   if (const Slice slice(own, held); slice.is_short(limits.listed_max)) {
@@ -253,7 +252,7 @@ bool DifferenceWalk::take(const DifferencePage& page) {
     return false;
   }
   std::span<const Sibling> listed(page.listed.siblings.data(), page.listed.siblings.size());
-  const Stamp known_until = aim_ == Aim::kCopy ? StampRange().last : page.listed.highest_stamp();
+  const Stamp known_until = page.listed.highest_stamp();
   std::vector<StampRange> left;
   size_t looked_at = 0;
   for (const char byte : page.verdicts) {
@@ -266,25 +265,25 @@ bool DifferenceWalk::take(const DifferencePage& page) {
     const Slice own(own_, range);
     const std::span<const Sibling> theirs = take_within(range, &listed);
     if (verdict == RangeVerdict::kListed) {
-      merge_range(&merged_, range, page.listed, theirs, aim_);
+      merge_range(&merged_, range, page.listed, theirs);
     } else if (verdict == RangeVerdict::kListedInPart && !theirs.empty() &&
                theirs.back().dot.stamp < range.last) {
       left.push_back({theirs.back().dot.stamp + 1, range.last});
-      merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs, aim_);
+      merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs);
     } else if (own.is_short(limits_.listed_max)) {
       return false;  // it was to be listed
     } else if (verdict != RangeVerdict::kEmpty || own.size() > limits_.elements_max) {
       own.split(limits_.parts, &left);
     } else if (looked_at < limits_.elements_max) {
       looked_at += own.size();
-      merge_range(&merged_, range, page.listed, {}, aim_);
+      merge_range(&merged_, range, page.listed, {});
     } else {
       left.push_back(range);  // enough for one page
     }
   }
   open_.insert(open_.begin(), left.begin(), left.end());
   if (is_done()) {
-    aim_ == Aim::kCopy ? merged_.set_head(page.listed) : merged_.join_head(page.listed);
+    merged_.join_head(page.listed);
   }
   return listed.empty();
 }

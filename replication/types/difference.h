@@ -55,11 +55,7 @@ struct DifferencePage {
 /// Merges a snapshot with one at another node, page by page.
 class DifferenceWalk {
  public:
-  enum class Aim : uint8_t {
-    kMerge,
-    kCopy,  // ends with just what the other has. That must be told of no known context
-  };
-  DifferenceWalk(const Collection& own, const DifferenceLimits& limits, Aim aim = Aim::kMerge);
+  DifferenceWalk(const Collection& own, const DifferenceLimits& limits);
 
   const Collection& own() const { return own_; }
   /// The same until take() is called.
@@ -73,7 +69,6 @@ class DifferenceWalk {
  private:
   const Collection own_;
   const DifferenceLimits limits_;
-  const Aim aim_;
   Collection merged_;            // has the head of own_ until the end
   std::deque<StampRange> open_;  // ascending
 };

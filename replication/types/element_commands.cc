@@ -240,10 +240,19 @@ Outcome tell_range(const ElementRequest& request, const State& state, uint64_t n
   return outcome;
 }
 
-Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms) {
-  const auto members = members_meant(request, *state, now_ms);
-  return members ? take_elements(kTypeSortedSet, *members, state, now_ms)
-                 : failure(OutcomeCode::kStorageFailed);
+Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms,
+                   const Beside& beside) {
+  SortedRange range;
+  if (request.arguments.size() != 1 || !decode_range(request.arguments.front(), &range)) {
+    return failure(OutcomeCode::kStorageFailed);
+  }
+  if (beside.count > 0) {  // an Excerpt holds exactly the members in the range
+    range.by = SortedRange::By::kRank;
+    range.first = 0;
+    range.last = -1;
+  }
+  return take_elements(kTypeSortedSet, members_in(range, sorted_members(*state, now_ms)), state,
+                       now_ms);
 }
 
 Outcome rank(const ElementRequest& request, const State& state, uint64_t now_ms) {
@@ -424,7 +433,7 @@ Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
     case What::kAddScored:
       return add_scored(request, state, now_ms);
     case What::kTakeRange:
-      return take_range(request, state, now_ms);
+      return take_range(request, state, now_ms, limits.beside);
     default:
       return failure(OutcomeCode::kStorageFailed);
   }

@@ -11,13 +11,11 @@
 #include "replication/types/list_places.h"
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
-#include "replication/types/version_actions.h"
 
 namespace kindred {
 
 namespace {
 
-using Link = TransactionProgram::Link;
 using What = ElementRequest::What;
 
 constexpr size_t kByChanceMax = 1024;
@@ -184,6 +182,12 @@ std::optional<Outcome> excerpt_for_request(const Collection& all, const ElementR
       return excerpt_rank(all, request);
     case What::kListRange:
       return excerpt_places(all, request);
+    case What::kListFind:
+      if (all.type() != kTypeList || all.has_hidden()) {
+        return std::nullopt;
+      }
+      return find_in_list(request, all.count(),
+                          [&all](size_t index) { return all.by_place().at(index); });
     default:
       break;
   }
@@ -230,18 +234,10 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
 
 }  // namespace
 
-bool Excerpt::is_shared_with(Kind kind) {
-  if (kind_ != Kind::kNone && kind_ != kind) {
-    return false;
-  }
-  kind_ = kind;
-  return true;
-}
-
 bool Excerpt::add(const Operation& operation) {
   if (operation.modification != Modification::kElements) {
     // Of a collection they need to know that it is there, and its end.
-    return operation.modification != Modification::kTransaction;
+    return true;
   }
   ElementRequest request;
   return decode_request(operation.value.bytes(), &request) && add(request);
@@ -286,46 +282,20 @@ bool Excerpt::add(const ElementRequest& request) {
   }
 }
 
-bool Excerpt::add(const TransactionProgram& program, size_t key) {
-  return !program.keys[key].is_watched &&
-         std::all_of(program.actions.begin(), program.actions.end(),
-                     [&](const TransactionProgram::Action& action) {
-                       return action.key != key || add_action(action);
-                     });
-}
-
-/// Of reads only those whose part does not depend on what was written before them.
-bool Excerpt::add_action(const TransactionProgram::Action& action) {
-  if (action.link != Link::kNone && action.link != Link::kIfSo &&
-      action.link != Link::kTakeElement && action.link != Link::kPushElement) {
-    return false;
-  }
-  const Operation& operation = action.operation;
-  if (operation.kind != OpKind::kRead) {
-    return !is_of_versions(operation) && add(operation);
-  }
-  ElementRequest request;
-  return operation.has_flag(op_flag::kWantAnswer) &&
-         decode_request(operation.value.bytes(), &request) &&
-         (request.what == What::kCount || request.what == What::kFind ||
-          request.what == What::kListEnd) &&
-         add(request);
-}
-
 /// Elements that were lent are in every part.
 bool Excerpt::add_of_list(const ElementRequest& request) {
   switch (request.what) {
     case What::kCount:
-      return true;
     case What::kPush:
-      added_ += std::max<size_t>(request.arguments.size(), 1);  // LMOVE's is not known yet
       return true;
+    case What::kRemoveEqual:
+      return add_equal(request);
     case What::kPop:
     case What::kLend:
     case What::kListEnd:
       return add_ends(request.what == What::kPop ? request.integer : 1, request.cursor != 0);
     case What::kTrim: {
-      const auto [first, last] = trimmed_off(request, all_.by_place().size() + added_);
+      const auto [first, last] = trimmed_off(request, all_.by_place().size());
       return add_ends(static_cast<int64_t>(first), /*from_last=*/false) &&
              add_ends(static_cast<int64_t>(last), /*from_last=*/true);
     }
@@ -334,11 +304,31 @@ bool Excerpt::add_of_list(const ElementRequest& request) {
   }
 }
 
-/// All versions of every `stride`th argument from the `first` on.
-bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t stride) {
-  if (!is_shared_with(Kind::kNamed)) {
+/// Selects the matches of LREM. Lent elements do not count, because LREM may skip them.
+bool Excerpt::add_equal(const ElementRequest& request) {
+  if (request.arguments.empty()) {
     return false;
   }
+  const auto count = static_cast<uint64_t>(request.integer);
+  const uint64_t wanted = request.integer < 0 ? 0 - count : count;
+  const auto select = [&](const Sibling& element) {
+    if (bytes_of_element(element) == request.arguments.front() && !is_lent(element)) {
+      named_.push_back(&element);
+    }
+    return wanted == 0 || named_.size() < wanted;
+  };
+  if (request.integer >= 0) {
+    all_.by_place().visit(0, select);
+    return true;
+  }
+  for (size_t rank = all_.by_place().size(); rank > 0 && select(*all_.by_place().at(rank - 1));) {
+    --rank;
+  }
+  return true;
+}
+
+/// All versions of every `stride`th argument from the `first` on.
+bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t stride) {
   for (size_t i = first; i < request.arguments.size(); i += stride) {
     add_name(request.arguments[i]);
   }
@@ -352,32 +342,24 @@ void Excerpt::add_name(std::string_view name) {
 bool Excerpt::add_ends(int64_t count, bool from_last) {
   const size_t size = all_.by_place().size();
   const auto wanted = static_cast<uint64_t>(std::max<int64_t>(count, 0));
-  if (wanted + first_ + last_ + all_.lent().size() > size / kPartMax ||
-      !is_shared_with(Kind::kByRank)) {
+  if (wanted + first_ + last_ + all_.lent().size() > size / kPartMax) {
     return false;
   }
   (from_last ? last_ : first_) += static_cast<size_t>(wanted);
   return true;
 }
 
-/// So many that no other request of these has.
 bool Excerpt::add_by_chance(const ElementRequest& request) {
   const size_t size = all_.by_name().size();
   if (request.integer < 0 || !all_.is_plain() ||
-      static_cast<uint64_t>(request.integer) + named_.size() >
-          std::min(kByChanceMax, size / kPartMax) ||
-      !is_shared_with(Kind::kByChance)) {
+      static_cast<uint64_t>(request.integer) > std::min(kByChanceMax, size / kPartMax)) {
     return false;
   }
   std::set<size_t> ranks;
   uint64_t chance = request.cursor;
   while (ranks.size() < static_cast<size_t>(request.integer)) {
     chance = chance * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;  // Knuth's MMIX generator
-    const size_t rank = static_cast<size_t>((chance >> 17) % size);
-    const Sibling* element = all_.by_name().at(rank);
-    if (std::find(named_.begin(), named_.end(), element) == named_.end()) {
-      ranks.insert(rank);
-    }
+    ranks.insert(static_cast<size_t>((chance >> 17) % size));
   }
   for (const size_t rank : ranks) {
     named_.push_back(all_.by_name().at(rank));
@@ -388,7 +370,7 @@ bool Excerpt::add_by_chance(const ElementRequest& request) {
 /// The page, with all that lie in the place of its last one, and one more: that says that there are
 /// others.
 bool Excerpt::add_page(const ElementRequest& request) {
-  if (all_.count() <= kPackedElementsMax || !is_shared_with(Kind::kNamed)) {
+  if (all_.count() <= kPackedElementsMax) {
     return false;
   }
   const size_t first = all_.by_name().count_before(
@@ -408,20 +390,14 @@ bool Excerpt::add_page(const ElementRequest& request) {
   return true;
 }
 
+/// Selects exactly the members that the request removes.
 bool Excerpt::add_range(const ElementRequest& request) {
   SortedRange range;
   const auto ranks = ranks_meant(all_, request, &range);
   if (!ranks || ranks->count > all_.count() / kPartMax) {
     return false;
   }
-  if (range.by == SortedRange::By::kRank) {
-    return range.first == 0 && range.last >= 0 && add_ends(range.last + 1, range.is_reversed);
-  }
-  if (range.skipped != 0 || range.count >= 0 || !is_shared_with(Kind::kNamed)) {
-    return false;
-  }
-  const std::vector<const Sibling*> members = elements_at(all_, *ranks);
-  named_.insert(named_.end(), members.begin(), members.end());
+  named_ = elements_at(all_, *ranks);
   return true;
 }
 

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -13,23 +12,20 @@
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 #include "replication/types/stream.h"
-#include "replication/types/transaction.h"
 
 namespace kindred {
 
-/// The part of a large collection that some requests need. Run on it, and told of the rest
-/// (Beside), they do what they would do on all of it.
+/// The part of a large collection that one request needs. Given this part and a summary of the rest
+/// (Beside), the request has the same result as on the full collection.
 class Excerpt {
  public:
   /// No end of the collection may have come. It outlives this, and does not change meanwhile.
   explicit Excerpt(const Collection& all) : all_(all) {}
 
-  /// Adds what a read-modify-write needs that runs behind those added before. False, and no more
-  /// may be added: it needs more than a part, or what they leave can't be told from here.
+  /// Selects the elements that the request needs. Returns false if it needs the full collection.
+  /// An excerpt takes at most one request.
   [[nodiscard]] bool add(const Operation& operation);
   [[nodiscard]] bool add(const ElementRequest& request);
-  /// What all of a program's actions need of one of its keys.
-  [[nodiscard]] bool add(const TransactionProgram& program, size_t key);
 
   /// A write of it follows: begins to bring near what that will change.
   void prefetch() const;
@@ -38,21 +34,16 @@ class Excerpt {
   [[nodiscard]] Beside beside() const;
 
  private:
-  /// Requests that take elements by rank or by chance see only what was put here for them: nobody
-  /// else may take of that.
-  enum class Kind : uint8_t { kNone, kNamed, kByChance, kByRank };
-
   /// Of a part that is larger than one in so many elements, a look at all costs no more.
   static constexpr size_t kPartMax = 8;
 
-  [[nodiscard]] bool is_shared_with(Kind kind);
   [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
   [[nodiscard]] bool add_ends(int64_t count, bool from_last);
   [[nodiscard]] bool add_by_chance(const ElementRequest& request);
   [[nodiscard]] bool add_page(const ElementRequest& request);
   [[nodiscard]] bool add_range(const ElementRequest& request);
   [[nodiscard]] bool add_of_list(const ElementRequest& request);
-  [[nodiscard]] bool add_action(const TransactionProgram::Action& action);
+  [[nodiscard]] bool add_equal(const ElementRequest& request);
   void add_name(std::string_view name);
   std::vector<const Sibling*> chosen() const;
 
@@ -64,12 +55,9 @@ class Excerpt {
   size_t rank_of(const StreamId& id, bool is_behind) const;
 
   const Collection& all_;
-  Kind kind_ = Kind::kNone;
   std::vector<const Sibling*> named_;  // some may be there twice
   size_t first_ = 0;                   // so many from each end of the order
   size_t last_ = 0;
-  size_t added_ = 0;                             // to a stream or a list, at most
-  std::map<const Sibling*, size_t> read_until_;  // by group: the rank behind what it may have read
 };
 
 /// A read as answer_read() answers it. Nothing where it takes all of the collection's state.

@@ -64,35 +64,6 @@ ListEnd end_of(const ElementRequest& request) {
   return request.cursor == 0 ? ListEnd::kFirst : ListEnd::kLast;
 }
 
-Outcome find_in_list(const ElementRequest& request, const State& state, const Order& order) {
-  int64_t wanted = 0;
-  int64_t compared_max = 0;
-  if (request.arguments.size() != 3 || !parse_integer(request.arguments[1], &wanted) ||
-      !parse_integer(request.arguments[2], &compared_max) || request.integer == 0) {
-    return failure(OutcomeCode::kStorageFailed);
-  }
-  const bool is_backwards = request.integer < 0;
-  // Inverted, not negated: the lowest number has no opposite.
-  uint64_t skipped = static_cast<uint64_t>(is_backwards ? ~request.integer : request.integer - 1);
-  const size_t compared =
-      compared_max == 0 ? order.size() : std::min(order.size(), static_cast<size_t>(compared_max));
-  ItemWriter items;
-  int64_t found = 0;
-  for (size_t i = 0; i < compared && (wanted == 0 || found < wanted); ++i) {
-    const size_t place = is_backwards ? order.size() - 1 - i : i;
-    if (bytes_of_element(state.siblings[order[place]]) != request.arguments.front()) {
-      continue;
-    }
-    if (skipped > 0) {
-      --skipped;
-      continue;
-    }
-    items.add(std::to_string(place));
-    ++found;
-  }
-  return told_items(std::move(items));
-}
-
 Outcome tell_end(const ElementRequest& request, const State& state, const Order& order) {
   if (order.empty()) {
     return told_items(ItemWriter());
@@ -350,6 +321,36 @@ Trimmed trimmed_off(const ElementRequest& trim, size_t length) {
           within(last < 0 ? -(last + 1) : size - 1 - last)};
 }
 
+Outcome find_in_list(const ElementRequest& request, size_t length,
+                     const std::function<const Sibling*(size_t)>& element_at) {
+  int64_t wanted = 0;
+  int64_t compared_max = 0;
+  if (request.arguments.size() != 3 || !parse_integer(request.arguments[1], &wanted) ||
+      !parse_integer(request.arguments[2], &compared_max) || request.integer == 0) {
+    return failure(OutcomeCode::kStorageFailed);
+  }
+  const bool is_backwards = request.integer < 0;
+  // Inverted, not negated: the lowest number has no opposite.
+  uint64_t skipped = static_cast<uint64_t>(is_backwards ? ~request.integer : request.integer - 1);
+  const size_t compared =
+      compared_max == 0 ? length : std::min(length, static_cast<size_t>(compared_max));
+  ItemWriter items;
+  int64_t found = 0;
+  for (size_t i = 0; i < compared && (wanted == 0 || found < wanted); ++i) {
+    const size_t place = is_backwards ? length - 1 - i : i;
+    if (bytes_of_element(*element_at(place)) != request.arguments.front()) {
+      continue;
+    }
+    if (skipped > 0) {
+      --skipped;
+      continue;
+    }
+    items.add(std::to_string(place));
+    ++found;
+  }
+  return told_items(std::move(items));
+}
+
 Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
                   const Beside& beside) {
   const Order order = list_order(state, now_ms);
@@ -365,7 +366,8 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
       return tell_elements(
           list_part_of(order, request.integer, static_cast<int64_t>(request.cursor)), state);
     case What::kListFind:
-      return find_in_list(request, state, order);
+      return find_in_list(request, order.size(),
+                          [&](size_t index) { return &state.siblings[order[index]]; });
     case What::kListEnd:
       return tell_end(request, state, at_hand(order, state, now_ms));
     default:

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
@@ -30,5 +31,9 @@ struct Trimmed {
 
 /// All its elements as if they had just been pushed, to be written to another key.
 void renew_list(State* state, uint64_t now_ms);
+
+/// Executes LPOS on a list of `length` elements.
+[[nodiscard]] Outcome find_in_list(const ElementRequest& request, size_t length,
+                                   const std::function<const Sibling*(size_t)>& element_at);
 
 }  // namespace kindred

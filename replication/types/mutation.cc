@@ -9,7 +9,6 @@
 #include "replication/types/floats.h"
 #include "replication/types/integers.h"
 #include "replication/types/string_change.h"
-#include "replication/types/transaction.h"
 
 namespace kindred {
 
@@ -254,9 +253,6 @@ struct Mutating {
                              : mutate_increment_float(increment, old);
   }
   Mutation operator()(std::monostate) const {
-    if (operation.modification == Modification::kTransaction) {
-      return mutate_transaction(operation, state, old, now_ms, limits);
-    }
     return refuse(is_no_string(old) ? OutcomeCode::kWrongType : OutcomeCode::kStorageFailed);
   }
 };
@@ -286,30 +282,8 @@ Mutation mutate(const Operation& operation, const State& state, const Sibling* o
   return visit_change(operation, Mutating{operation, state, old, now_ms, limits});
 }
 
-uint64_t bytes_to_copy(const Operation& operation, const Sibling* old) {
-  const uint64_t before = old != nullptr && old->type == kTypeString ? old->value.size() : 0;
-  return visit_change(operation, [before]<typename Change>(const Change& change) -> uint64_t {
-    if constexpr (std::is_same_v<Change, string_change::Append>) {
-      return before + change.tail.size();
-    } else if constexpr (std::is_same_v<Change, string_change::SetRange>) {
-      const auto offset = static_cast<uint64_t>(std::max<int64_t>(change.offset, 0));
-      return change.patch.empty() ? 0 : std::max(before, offset + change.patch.size());
-    } else if constexpr (std::is_same_v<Change, string_change::EditBits>) {
-      std::vector<BitfieldOp> ops;
-      return decode_bitfield(change.program, &ops) ? std::max(before, bytes_written(ops)) : 0;
-    } else {
-      return before;
-    }
-  });
-}
-
 bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,
                     State* state) {
-  if (mutation.effect == Mutation::Effect::kState) {
-    *state = std::move(*mutation.state);
-    state->context.raise(dot.actor, dot.stamp);
-    return true;
-  }
   state->round = 0;
   if (mutation.effect == Mutation::Effect::kElements) {
     apply_elements(*state, dot, std::move(mutation.elements));

@@ -2,7 +2,6 @@
 
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
-#include <memory>
 
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
@@ -24,13 +23,11 @@ struct Mutation {
     kDelete,        // a register delete
     kKeepSiblings,  // every live sibling again, under a new dot, with `expire_at_ms`
     kElements,      // what `elements` says
-    kState,         // `state`, whose versions have their dots already
   };
   Effect effect = Effect::kNothing;
   Value value;
   uint64_t expire_at_ms = 0;
   ElementsWrite elements;
-  std::shared_ptr<State> state;
   Outcome outcome;  // what the client is told once the write is through
 };
 
@@ -53,16 +50,6 @@ struct MutationLimits {
 /// shown of `state`, null where nothing lives. What it comes to for a collection is Workspace's.
 [[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
                               uint64_t now_ms, const MutationLimits& limits);
-
-/// Whether what the request writes has the bytes of the string that was there.
-inline bool may_copy_value(const Operation& operation) {
-  const Modification what = operation.modification;
-  return what == Modification::kAppend || what == Modification::kSetRange ||
-         what == Modification::kBitfield || what == Modification::kExpire ||
-         what == Modification::kPersist;
-}
-/// Of such a request: the size of the value that it would write in place of `old`.
-[[nodiscard]] uint64_t bytes_to_copy(const Operation& operation, const Sibling* old);
 
 /// Makes of what was read what is written, under `dot`. `keyspace` may be null. False where there
 /// is no room below the dot: of several versions that get a new expiry each needs a stamp of its

@@ -6,9 +6,9 @@
 
 namespace kindred {
 
-/// A snapshot of a large collection with what a transaction has done to it so far. Each action
-/// finds its Excerpt here, whatever came before it. New elements have made-up dots above all
-/// others.
+/// A snapshot of a large collection with what a batch of leaderless writes has done to it so far.
+/// Each action finds its Excerpt here, whatever came before it. New elements have made-up dots
+/// above all others.
 class Overlay {
  public:
   explicit Overlay(const Collection& all)

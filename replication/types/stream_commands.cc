@@ -27,13 +27,7 @@ size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t beside)
   } else if (trim.by == StreamTrim::By::kId) {
     over = stream.place_of(trim.id);
   }
-  if (!trim.is_about) {
-    return over;
-  }
-  if (trim.limit != 0 && trim.limit < over) {
-    over = static_cast<size_t>(trim.limit);
-  }
-  return over == size ? over : over - over % kEntriesANode;
+  return entries_to_trim(trim, over, size);
 }
 
 void take_off(size_t count, const Stream& stream, StreamChange* change) {
@@ -219,6 +213,16 @@ Outcome tell_parts(const ElementRequest& request, const Stream& stream) {
 }
 
 }  // namespace
+
+size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size) {
+  if (!trim.is_about) {
+    return over;
+  }
+  if (trim.limit != 0 && trim.limit < over) {
+    over = static_cast<size_t>(trim.limit);
+  }
+  return over == size ? over : over - over % kEntriesANode;
+}
 
 Outcome read_of_stream(const ElementRequest& request, const State& state, uint64_t now_ms) {
   const Parts parts = request.what == What::kEntries ? Parts::kEntries : Parts::kAll;

@@ -15,4 +15,8 @@ namespace kindred {
 [[nodiscard]] Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t now_ms,
                                       const MutationLimits& limits);
 
+struct StreamTrim;
+/// How many of a stream's `size` entries a trim removes if `over` of them exceed its threshold.
+[[nodiscard]] size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size);
+
 }  // namespace kindred

@@ -3,6 +3,7 @@
 
 #include "replication/types/elements.h"
 #include "replication/types/excerpt.h"
+#include "replication/types/stream_commands.h"
 #include "replication/types/stream_requests.h"
 
 namespace kindred {
@@ -28,12 +29,12 @@ bool Excerpt::add_of_stream(const ElementRequest& request) {
       for (const std::string_view id : arguments) {
         add_name(entry_name(id_from(id).value_or(StreamId{})));
       }
-      return is_shared_with(Kind::kNamed);
+      return true;
     case What::kExistence:
       for (const std::string_view group : arguments) {
         add_name(group_name(group));
       }
-      return is_shared_with(Kind::kNamed);
+      return true;
     case What::kEntries:
       return add_entries(request);
     case What::kReadGroup:
@@ -59,24 +60,27 @@ bool Excerpt::add_trimmed(std::string_view trim, bool adds_entry) {
     return false;
   }
   const size_t size = all_.by_place().size();
-  added_ += adds_entry ? 1 : 0;
+  const size_t length = size + (adds_entry ? 1 : 0);
   size_t gone = 0;
-  if (what.by == StreamTrim::By::kLength && size + added_ > what.length) {
-    gone = size + added_ - static_cast<size_t>(what.length);
+  if (what.by == StreamTrim::By::kLength && length > what.length) {
+    gone = length - static_cast<size_t>(what.length);
   } else if (what.by == StreamTrim::By::kId) {
     gone = rank_of(what.id, /*is_behind=*/false);
   }
-  if (gone > size / kPartMax || !is_shared_with(Kind::kByRank)) {
+  if (gone < size) {
+    gone = entries_to_trim(what, gone, length);
+  }
+  if (gone > size / kPartMax) {
     return false;
   }
-  first_ = std::max(first_, gone + 1);
+  first_ = gone + 1;
   return true;
 }
 
 bool Excerpt::add_entries(const ElementRequest& request) {
   const auto from = request.arguments.empty() ? std::nullopt : id_from(request.arguments.front());
   const auto to = request.arguments.size() != 2 ? std::nullopt : id_from(request.arguments[1]);
-  if (!from || !to || request.integer < 0 || !is_shared_with(Kind::kNamed)) {
+  if (!from || !to || request.integer < 0) {
     return false;
   }
   size_t rank = rank_of(*from, /*is_behind=*/false);
@@ -100,9 +104,6 @@ bool Excerpt::add_entries(const ElementRequest& request) {
 
 /// XREADGROUP of new entries: those behind what the group has read, and what was trimmed, by then.
 bool Excerpt::add_undelivered(const ElementRequest& request) {
-  if (!is_shared_with(Kind::kByRank)) {
-    return false;
-  }
   const std::string_view name = request.arguments[1];
   const Sibling* group = nullptr;
   all_.visit_versions(group_name(name), [&group](const Sibling& version) { group = &version; });
@@ -111,11 +112,10 @@ bool Excerpt::add_undelivered(const ElementRequest& request) {
   }
   named_.push_back(group);
   add_name(consumer_name(name, request.arguments[2]));
-  first_ = std::max<size_t>(first_, 1);  // a group counts what it has read from the first entry
+  first_ = 1;  // a group counts what it has read from the first entry
   const size_t size = all_.by_place().size();
   const size_t wanted = request.integer <= 0 ? size : static_cast<size_t>(request.integer);
-  const size_t delivered = rank_of(last_delivered(element_of(*group)), /*is_behind=*/true);
-  size_t& rank = read_until_.try_emplace(group, delivered).first->second;
+  size_t rank = rank_of(last_delivered(element_of(*group)), /*is_behind=*/true);
   const size_t end = std::min(size, std::max(rank, first_) + wanted);
   if (end - rank > size / 2) {
     return false;

@@ -16,10 +16,6 @@ namespace kindred {
 
 namespace {
 
-bool is_expiry(Modification modification) {
-  return modification == Modification::kExpire || modification == Modification::kPersist;
-}
-
 /// Whether what it writes begins a new life of the key, which a keyspace may bound.
 bool begins_life(const Operation& operation, const Sibling* old) {
   return old == nullptr || (operation.modification == Modification::kSet &&
@@ -41,6 +37,12 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
   const Lifetimes lifetimes(state);
   ended_ms_ = lifetimes.last_end_ms(time_.now_ms);
   may_have_ends_ = lifetimes.has_ends();
+}
+
+Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
+                     const Beside& beside)
+    : time_(time), ttl_ms_(ttl_ms), sight_(Sight::kQuorum), beside_(beside), may_have_ends_(false) {
+  state_.siblings = std::move(elements);
 }
 
 Workspace::Workspace(Workspace&&) noexcept = default;
@@ -76,7 +78,7 @@ Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
   const bool was_there = wants_effects && value() != nullptr;
   Outcome outcome = overlay_ ? compute_on_overlay(action, limits) : compute(action, limits);
   if (!wants_effects) {
-    outcome.effects = 0;  // nodes of the version before can't read them
+    outcome.effects = 0;
   } else if (was_there != (value() != nullptr)) {
     outcome.effects |= was_there ? effect::kRemoved : effect::kCreated;
   }
@@ -111,14 +113,10 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   }
   const Sibling* old = value_at(is_lock ? time_.surely_ms : time_.now_ms);
   const bool is_collection = collection_.has_value();  // a HyperLogLog too, which shows a string
-  const uint64_t end_before_ms = old == nullptr ? 0 : old->expire_at_ms;
   Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
       ttl_ms_ != 0 && begins_life(operation, old)) {
     mutation.expire_at_ms = time_.now_ms + ttl_ms_;
-  }
-  if (mutation.outcome.applied && end_before_ms != 0 && is_expiry(operation.modification)) {
-    end_moved_ms_ = end_moved_ms_ == 0 ? end_before_ms : std::min(end_moved_ms_, end_before_ms);
   }
   apply(mutation, is_collection);
   return std::move(mutation.outcome);
@@ -195,44 +193,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   return outcome;
 }
 
-size_t Workspace::looked_at_bytes() const {
-  constexpr size_t kFew = 16;
-  const size_t elements = state_.siblings.size();
-  return elements <= kFew ? 0 : elements * sizeof(uint64_t);
-}
-
-State Workspace::contents() const {
-  State contents;
-  const Sibling* shown = value();
-  const Siblings of_overlay = overlay_ ? overlay_->all() : Siblings();
-  for (const Sibling& sibling : overlay_ ? of_overlay : state_.siblings) {
-    if (shown != nullptr && (sibling.type == shown->type || sibling.type == kTypeEnd)) {
-      contents.siblings.push_back(sibling);
-    }
-  }
-  drop_dead_elements(&contents, time_.now_ms);
-  if (shown != nullptr && shown->type == kTypeList) {
-    renew_list(&contents, time_.now_ms);
-  }
-  return contents;
-}
-
 size_t Workspace::copied_bytes() const {
   return state_.siblings.size() == 1 ? state_.siblings.front().value.size()
                                      : state_.siblings.size() * sizeof(Sibling);
-}
-
-void Workspace::replace_by(const State& contents) {
-  drop_beside();
-  overlay_.reset();
-  state_.siblings = contents.siblings;
-  for (Sibling& sibling : state_.siblings) {
-    sibling.dot = Dot{};
-  }
-  if (ttl_ms_ != 0 && Lifetimes(state_).next_end_ms(time_.now_ms) == 0) {
-    move_end(time_.now_ms + ttl_ms_);
-  }
-  has_changed_ = is_of_elements_ = replaces_ = may_have_ends_ = true;
 }
 
 /// Of a collection DEL takes what was seen, no more: what was added elsewhere meanwhile stays. And
@@ -249,7 +212,6 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
   replaces_ = replaces_ || (!is_of_elements_ && mutation.effect != Effect::kKeepSiblings);
   switch (mutation.effect) {
     case Effect::kNothing:
-    case Effect::kState:
     case Effect::kElements:  // is what all come to
       break;
     case Effect::kRegister: {

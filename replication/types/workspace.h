@@ -44,27 +44,23 @@ class Workspace {
   /// touches, until one needs all of it. result() is as of a state that has the ends alone.
   Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
             Sight sight = Sight::kQuorum);
+  /// Takes over the siblings of a live collection that has no expired TTL.
+  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms, const Beside& beside);
   Workspace(Workspace&&) noexcept;
   Workspace& operator=(Workspace&&) noexcept;
   ~Workspace();
 
-  /// `action`: kRead, kSet or kModify, but no transaction.
+  /// `action`: kRead, kSet or kModify, but no procedure.
   Outcome run(const Operation& action, const MutationLimits& limits);
 
   /// What is left of the key; null where it is gone. Good until the next call.
   const Sibling* value() const { return value_at(time_.now_ms); }
   /// What a request that changes a part of the value copies, about.
   size_t copied_bytes() const;
-  /// What a read of a collection goes through, about.
-  size_t looked_at_bytes() const;
-  /// The living elements of what is left, with their end, to be written to another key.
-  State contents() const;
-  /// Puts what another key holds in place of all: RENAME, COPY.
-  void replace_by(const State& contents);
   /// What all of them came to. Once, as the last call.
   Mutation result();
-  /// An expiry was moved away from this time, so it must be done by then; 0: none was.
-  uint64_t end_moved_ms() const { return end_moved_ms_; }
+  /// Returns the siblings that the constructor took over, if result() has nothing to write.
+  Siblings release() { return std::move(state_.siblings); }
 
  private:
   Outcome compute(const Operation& action, const MutationLimits& limits);
@@ -90,7 +86,6 @@ class Workspace {
   Sight sight_;
   Beside beside_;
   bool drops_beside_ = false;
-  uint64_t end_moved_ms_ = 0;
   uint64_t ended_ms_ = 0;      // see ElementsWrite
   bool may_have_ends_ = true;  // of a collection
   bool has_changed_ = false;

@@ -8,11 +8,10 @@ namespace kindred {
 
 namespace {
 
-/// A script's draft and the owner must come to the same, and only one of them may have an overlay.
-/// Chance picks others there, and the place of what is lent would be made of a made-up dot.
+/// The overlay's dots are provisional, so it cannot run a request whose reply depends on dots.
 bool differs_on_overlay(const Operation& action) {
   const auto write = element_write_of(action);
-  return write && (write->what == ElementRequest::What::kTake || write->goes_alone());
+  return write && write->goes_alone();
 }
 
 }  // namespace

@@ -61,14 +61,14 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, ui
 
 /// The owner that requests on the partition's keys are passed to, as far as this node can tell: its
 /// copy shows a new element first, and whoever is woken asks there. Any other would do: all owners
-/// see all writes. 0: none is in reach that knows how.
+/// see all writes. 0: none is in reach.
 NodeId KeyWaits::meeting_place(uint16_t partition) const {
   NodeId silent = 0;
   for (const NodeId node : core_.owners(partition)) {
     if (node == core_.self) {
       return node;
     }
-    if (!core_.is_up(node) || !core_.skills_of(node).waits) {
+    if (!core_.is_up(node)) {
       continue;
     }
     if (!core_.silent.contains(node)) {

@@ -2,8 +2,8 @@
 kindred_room(kindred_commands
   WARM bitmaps.cc connection.cc elements.cc exec.cc gather.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc
        key_wait.cc keys.cc lcs.cc list_pops.cc lists.cc move_element.cc options.cc pop_first.cc pubsub.cc
-       queue_draft.cc read.cc scan.cc scores.cc script_commands.cc script_keys.cc script_order.cc script_request.cc
-       script_run.cc script_sharing.cc scripts.cc set_algebra.cc sets.cc sort.cc sorted_algebra.cc sorted_pops.cc
+       read.cc scan.cc scores.cc
+       scripts.cc set_algebra.cc sets.cc sort.cc sorted_algebra.cc sorted_pops.cc
        sorted_sets.cc stages.cc store_members.cc stream_groups.cc stream_ids.cc stream_reads.cc streams.cc strings.cc
        transactions.cc versions.cc watch.cc
   COLD acl.cc backup.cc client_modes.cc client_tracking.cc clients.cc cluster.cc config.cc databases.cc dump.cc

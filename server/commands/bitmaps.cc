@@ -20,8 +20,6 @@ namespace kindred {
 
 namespace {
 
-using Link = TransactionProgram::Link;
-
 constexpr std::string_view kBadBitOffset = "ERR bit offset is not an integer or out of range";
 constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
 constexpr std::string_view kBadBitType =
@@ -256,47 +254,6 @@ class CombineBits final : public Stages {
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       combine_read(answered, outcomes);
     });
-  }
-
-  static TransactionProgram::Link link_of(BitwiseOp op, bool is_first) {
-    if (is_first) {
-      return op == BitwiseOp::kNot ? Link::kTakeInverse : Link::kTakeBits;
-    }
-    return op == BitwiseOp::kAnd ? Link::kAnd : op == BitwiseOp::kOr ? Link::kOr : Link::kXor;
-  }
-
-  bool record_stages(Call& call) override {
-    for (size_t i = kFirstSource; i < args().size(); ++i) {
-      if (!call.record(operation(call, OpKind::kRead, i), link_of(op_, i == kFirstSource))) {
-        return false;
-      }
-    }
-    return call.record(write_of(call, string_change::ConditionalSet{}),
-                       TransactionProgram::Link::kPut);
-  }
-
-  void tell_stages(Call& call) override {
-    bool has_failed = false;
-    for (size_t i = kFirstSource; i < args().size(); ++i) {
-      const Outcome& taken = *call.transaction_answer(operation(call, OpKind::kRead, i));
-      has_failed = has_failed || call.failed(taken);
-    }
-    const Outcome& put = call.session().transaction().take_answer();
-    const bool is_empty = put.integer == 0;
-    call.hub().publish_action(call.spec(),
-                              is_empty ? write_of(call, string_change::Delete{})
-                                       : write_of(call, string_change::ConditionalSet{}),
-                              put);
-    if (!has_failed && !call.failed(put)) {
-      call.reply().integer(put.integer);
-    }
-  }
-
-  template <typename Change>
-  Operation write_of(Call& call, Change change) const {
-    Operation write = operation(call, OpKind::kModify, 2);
-    pack_change(std::move(change), &write);
-    return write;
   }
 
   void combine_read(Call& call, std::vector<Outcome>& outcomes) {

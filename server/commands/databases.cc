@@ -57,9 +57,6 @@ void run_flush(Call& call) {
     return call.error(error_text::kSyntax);
   }
   const bool of_all = call.spec().id == CommandId::kFlushall;
-  if (!of_all && refuse_for_older_members(call)) {
-    return;
-  }
   call.session().forget_last_write();
   const DatabaseSet databases = of_all ? kAllDatabases : only_database(call.database_id());
   call.start(std::make_unique<AskNode>(
@@ -164,7 +161,7 @@ std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_v
                    : "ERR value is out of range, value must between -2147483648 and 2147483647");
   } else if (*number < 0 || *number >= kDatabases) {
     call.error(error_text::kDbIndexOutOfRange);
-  } else if (*number == 0 || !refuse_for_older_members(call)) {
+  } else {
     return static_cast<uint8_t>(*number);
   }
   return std::nullopt;
@@ -176,15 +173,6 @@ bool refuse_while_carried(Call& call) {
     call.error(kRegroupingUnderWay);
   }
   return is_carried;
-}
-
-bool refuse_for_older_members(Call& call) {
-  const bool any = call.service().has_older_members();
-  if (any) {
-    call.error(
-        "ERR a member runs a version without databases and TOGETHER; upgrade all nodes first");
-  }
-  return any;
 }
 
 std::span<const CommandSpec> databases_commands() {

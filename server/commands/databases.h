@@ -17,7 +17,5 @@ namespace kindred {
 /// For commands on all keys of the session's database. True, with the error written, while some of
 /// them lie at two places.
 [[nodiscard]] bool refuse_while_carried(Call& call);
-/// True, with the error written, while a member knows no databases.
-[[nodiscard]] bool refuse_for_older_members(Call& call);
 
 }  // namespace kindred

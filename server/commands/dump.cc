@@ -202,7 +202,7 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     }
     items = contents.items.bytes();
     const size_t unpacked = contents.unpacked.size() + items.size();
-    if (unpacked > payload.size() + kUnpackedAheadMax && call.must_be_alone(unpacked)) {
+    if (unpacked > payload.size() + kUnpackedAheadMax && call.must_be_alone()) {
       return false;
     }
   }
@@ -253,11 +253,6 @@ void run_restore(Call& call) {
   if (!at_ms) {
     call.error("ERR Invalid TTL value, must be >= 0");
     return;
-  }
-  const bool is_string = call.arg(3).starts_with(static_cast<char>(rdb::ValueType::kString));
-  const OpKind kind = options->replace && is_string ? OpKind::kSet : OpKind::kModify;
-  if (call.must_wait(kind, 1, call.arg_count())) {
-    return;  // before the work, which would be done again
   }
   Operation operation;
   if (!read_payload(call, call.arg(3), options->replace, &operation)) {

@@ -67,7 +67,7 @@ bool is_slow_to_pack(Call& call, const ElementRequest& request) {
   const auto is_large = [](std::string_view argument) { return argument.size() >= kAsideBytesMin; };
   return std::ranges::any_of(request.arguments, is_large) && request.writes() &&
          (request.type != kTypeStream || call.spec().id == CommandId::kXadd) && call.may_wait() &&
-         !call.session().transaction().has_answer() && call.slot().task == nullptr;
+         call.slot().task == nullptr;
 }
 
 }  // namespace
@@ -80,7 +80,7 @@ Operation request_operation(const KeyRef& key, const ElementRequest& request, st
 void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
                     size_t key_index) {
   if (is_slow_to_pack(call, request)) [[unlikely]] {
-    if (!call.must_be_alone(0)) {
+    if (!call.must_be_alone()) {
       call.start(std::make_unique<PackThenWrite>(request, render, key_index));
     }
     return;
@@ -100,11 +100,6 @@ ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what, s
 }
 
 bool has_answer(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kOk && !outcome.is_answered &&
-      call.spec().has(CommandFlag::kReadonly)) {
-    // A node of the version before told all that it holds.
-    answer_read(op_flag::kWantAnswer, call.slot().key, call.now_ms(), &outcome);
-  }
   return !call.failed(outcome);
 }
 

@@ -1,13 +1,9 @@
-// EXEC. A queue on keys of one partition runs as one: isolated, and all of it is written or
-// nothing. After WATCH there is no other way. Any other queue is sent like a pipeline
-// (session_transaction.cc).
-#include "server/commands/exec.h"
+// EXEC. A queue whose keys lie in one partition runs atomically at the partition's leader. Any
+// other queue is sent like a pipeline (session_transaction.cc), or refused after WATCH.
 
 #include <algorithm>
 #include <memory>
-#include <set>
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -15,11 +11,11 @@
 #include "protocol/command/introspection.h"
 #include "protocol/resp/number.h"
 #include "replication/ports/large_ports.h"
-#include "replication/types/transaction.h"
+#include "replication/types/fingerprint.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
-#include "server/commands/queue_draft.h"
 #include "server/commands/stages.h"
+#include "server/session/procedure_call.h"
 
 namespace kindred {
 
@@ -28,27 +24,21 @@ namespace {
 constexpr std::string_view kSeveralPartitions =
     "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
     "one partition; give them a hash tag, or keep them together by KEYSPACE SET pattern TOGETHER 0";
-constexpr std::string_view kSeveralDatabases =
-    "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
-    "one database";
 constexpr std::string_view kSeveralLayers =
     "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
     "one partition; keys of a keyspace with an n of its own share none with others";
 constexpr std::string_view kNotAsOne =
     "EXECABORT Transaction discarded: after WATCH it must run as one, but it names keys of another "
-    "partition or database as it runs, is too large, or has HELLO, or a script behind AUTH, CLIENT "
+    "partition as it runs, is too large, or has HELLO with options, or a script behind AUTH, "
+    "CLIENT "
     "TRACKING, CLIENT CACHING or SCRIPT FLUSH";
-
-/// Larger queues run as one only after WATCH: one message carries them, and one step runs them.
-constexpr size_t kCommandsAsOneMax = 16'384;
-/// Without the large arguments, which no loop copies.
-constexpr size_t kSmallBytesAsOneMax = size_t{16} << 20;
 
 /// Writes the head of the reply; the session then runs the queue, whose replies follow.
 void start_transaction(Call& call) {
   Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
   transaction.run(call.slot().suppressed);
+  call.hub().note_stall_ended(call.session());
 }
 
 /// Like a pipeline. Its client can't tell, so an operator can.
@@ -72,200 +62,212 @@ class CheckThenRun final : public Stages {
       Operation& read = reads.emplace_back();
       read.kind = OpKind::kRead;
       read.key = call.hub().layout().client_key(key.database, key.name);
-      read.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kTakesSnapshot;
+      read.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      if (!ends_exec(answered, outcomes, watched_)) {
-        start_transaction(answered);
+      bool ends = any_failed(answered, outcomes, false);
+      for (size_t i = 0; i < watched_.size() && !ends; ++i) {
+        ends = witness(outcomes[i], answered.now_ms()) != watched_[i].witness;
+        if (ends) {
+          answered.reply().null_array();
+        }
       }
+      ends ? answered.session().transaction().clear() : start_transaction(answered);
     });
   }
 
   std::vector<WatchedKey> watched_;
 };
 
-/// With the names of its keys, for another thread. Recorded actions own their values.
-struct OwnedProgram {
-  explicit OwnedProgram(TransactionProgram of) : program(std::move(of)) {
-    for (TransactionProgram::Key& key : program.keys) {
-      key.ref.key = names.emplace_back(Value::copied(key.ref.key)).bytes();
-    }
-  }
-  TransactionProgram program;
-  std::vector<Value> names;
-};
-
-/// EXEC of a queue on keys of one partition, the watched ones among them: one read-modify-write,
-/// which the first healthy primary carries out if the watched keys are still as WATCH saw them.
-class RunAsOne final : public Stages {
+/// Takes the queue from the session, so that the connection can begin its next transaction. If
+/// commands remain to be run or shown at this node, the queue is handed back with the leader's
+/// replies.
+class ExecCall final : public ProcedureCall {
  public:
-  /// `keys` view the names of the `watched` ones, or the queue.
-  RunAsOne(std::vector<KeyRef> keys, std::vector<WatchedKey> watched,
-           std::vector<TransactionProgram::Action> actions)
-      : keys_(std::move(keys)), watched_(std::move(watched)) {
-    program_.actions.assign(std::make_move_iterator(actions.begin()),
-                            std::make_move_iterator(actions.end()));
-  }
+  /// `positions` has the queue position of each command of the request.
+  ExecCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
+           std::vector<size_t> positions, bool hands_back)
+      : ProcedureCall(session, std::move(own), footprint, hands_back),
+        positions_(std::move(positions)),
+        hands_back_(hands_back) {}
 
  private:
-  void begin(Call& call) override {
-    name_keys();
-    const size_t bytes = call.session().transaction().queued_bytes();
-    if (bytes < kAsideBytesMin) {
-      return send(call, Value::taken(encode_program(program_)));
+  void finish(Call& call, std::vector<CommandResult> results) override {
+    Transaction& queue = input().queue;
+    for (size_t i = 0; i < results.size(); ++i) {
+      queue.result_of(positions_[i]) = std::move(results[i]);
     }
-    const auto owned = std::make_shared<OwnedProgram>(program_);
-    make_value(
-        call, bytes, [owned] { return encode_program(owned->program); },
-        [this](Call& later, const Value& program) { send(later, program); });
+    if (hands_back_) {
+      call.session().transaction() = std::move(queue);
+      return start_transaction(call);
+    }
+    results.resize(queue.size());
+    for (size_t i = 0; i < queue.size(); ++i) {
+      results[i] = std::move(queue.result_of(i));
+      if (publishes(queue.spec_of(i))) {
+        results[i].trace.push_back(
+            {&queue.spec_of(i), 0, false, {queue.args_of(i).begin(), queue.args_of(i).end()}});
+      }
+      count_nested_call(call.hub().stats(), queue.spec_of(i), results[i].reply.bytes());
+      call.hub().stats().of(queue.spec_of(i).id).latency.note(0);
+    }
+    replay(call, std::move(results), /*as_array=*/true);
   }
 
-  void send(Call& call, const Value& program) {
-    Operation request;
-    request.kind = OpKind::kModify;
-    request.modification = Modification::kTransaction;
-    request.key = program_.keys.front().ref;
-    key_ = request.key.key;
-    request.key.key = key_;
-    request.value = program;
-    request.quorum = quorum_of_actions(call.hub(), request.key,
-                                       {program_.actions.data(), program_.actions.size()});
-    ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      tell(answered, outcomes.front());
-    });
-  }
-
-  /// The key that is written last goes first: WAIT speaks of that one.
-  void name_keys() {
-    const auto last_write =
-        std::find_if(program_.actions.rbegin(), program_.actions.rend(),
-                     [](const auto& action) { return action.operation.kind != OpKind::kRead; });
-    const auto first = last_write == program_.actions.rend()
-                           ? keys_.end()
-                           : std::ranges::find(keys_, last_write->operation.key.key, &KeyRef::key);
-    if (first != keys_.end()) {
-      std::swap(keys_.front(), *first);
-    }
-    std::unordered_map<std::string_view, size_t> places;
-    for (const KeyRef& key : keys_) {
-      places.emplace(key.key, program_.keys.size());
-      program_.keys.push_back({key});
-    }
-    for (const WatchedKey& watched : watched_) {
-      TransactionProgram::Key& key = program_.keys[places.at(watched.name)];
-      key.is_watched = true;
-      key.expected = watched.witness;
-    }
-    for (TransactionProgram::Action& action : program_.actions) {
-      // The owner refuses a program with a key that its queue did not name.
-      action.key = places.try_emplace(action.operation.key.key, keys_.size()).first->second;
-    }
-  }
-
-  void tell(Call& call, const Outcome& outcome) {
-    if (ends_as_one(call, outcome, !watched_.empty())) {
-      return;
-    }
-    Transaction& transaction = call.session().transaction();
-    std::vector<Outcome> results;
-    if (!outcome.applied) {
-      transaction.clear();
-      call.reply().null_array();
-    } else if (!decode_action_outcomes(outcome.value.bytes(), &results) ||
-               results.size() != program_.actions.size()) {
-      transaction.clear();
-      call.error(error_text::kUnreadableAnswer);
+  void fall_back(Call& call) override {
+    if (!input().request.watched.empty()) {
+      call.error(kNotAsOne);
+    } else if (call.session().in_flight() == 1) {
+      call.session().transaction() = std::move(input().queue);
+      start_without_isolation(call);
     } else {
-      transaction.set_answers(std::move(results));
-      start_transaction(call);
+      call.hub().stats().exec_not_isolated += positions_.size() > 1 ? 1 : 0;
+      run_locally(call, /*is_atomic=*/false);
     }
   }
 
-  std::string key_;  // the operation's, which may outlive the queue
-  std::vector<KeyRef> keys_;
-  std::vector<WatchedKey> watched_;
-  TransactionProgram program_;
+  std::vector<size_t> positions_;
+  bool hands_back_;
 };
 
-/// `keys`: of one partition, the watched ones first.
-void exec_as_one(Call& call, std::vector<KeyRef> keys) {
-  Session& session = call.session();
-  std::vector<WatchedKey> watched = session.watches().take();
-  std::vector<TransactionProgram::Action> actions;
-  const bool is_recorded =
-      session.record_transaction(&actions) &&
-      // MOVE writes another database, and a SELECT may be refused.
-      std::ranges::all_of(actions, [&keys](const TransactionProgram::Action& action) {
-        return action.operation.key.database == keys.front().database;
-      });
-  if (!is_recorded && keys.size() <= Draft::kKeysMax && QueueDraft::suits(session.transaction())) {
-    call.start(std::make_unique<QueueDraft>(call.hub(), std::move(keys), std::move(watched)));
-  } else if (!is_recorded || (watched.empty() && actions.size() < 2)) {
-    exec_apart(call, !watched.empty());
-  } else {
-    call.start(std::make_unique<RunAsOne>(std::move(keys), std::move(watched), std::move(actions)));
+/// The commands of a queue that are on keys, and what its other commands mean for them.
+struct QueuePlan {
+  Footprint footprint;
+  std::vector<std::pair<size_t, ProcedureCommand>> on_keys;  // with their queue positions
+  bool changes_all = false;                                  // FLUSHDB, for example
+  bool reads_all = false;    // a command such as KEYS precedes a write
+  bool is_separable = true;  // the commands on keys can run before the others
+};
+
+bool matters_to_scripts(CommandId id) {
+  return id == CommandId::kAuth || id == CommandId::kClientTracking ||
+         id == CommandId::kClientCaching || id == CommandId::kScriptFlush;
+}
+
+QueuePlan plan_queue(Session& session) {
+  const KeyLayout& layout = session.hub().layout();
+  const Transaction& queue = session.transaction();
+  QueuePlan plan;
+  plan.on_keys.reserve(queue.size());
+  for (const WatchedKey& key : session.watches().all()) {
+    plan.footprint.add(layout, key.database, key.name);
+  }
+  uint8_t database = session.database();
+  RespVersion version = session.resp_version();
+  bool takes_scripts = true;
+  bool has_read_all = false;
+  for (size_t i = 0; i < queue.size(); ++i) {
+    const CommandSpec& spec = queue.spec_of(i);
+    const std::span<const std::string_view> args = queue.args_of(i);
+    if (queue.is_refused(i)) {
+      continue;
+    }
+    if (is_on_keys(spec)) {
+      plan.footprint.add(layout, database, spec, args);
+      plan.on_keys.emplace_back(i, ProcedureCommand{&spec, args, database, version});
+      plan.reads_all |= has_read_all && has_effect(spec);
+      plan.is_separable &= takes_scripts || !is_script_call(spec);
+      continue;
+    }
+    const int64_t number = args.size() > 1 ? parse_int64(args[1]).value_or(-1) : -1;
+    if (spec.id == CommandId::kSelect && number >= 0 && number < kDatabases) {
+      database = static_cast<uint8_t>(number);
+    } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
+      version = static_cast<RespVersion>(number);
+      plan.is_separable &= args.size() == 2;  // its options may fail
+    }
+    takes_scripts &= !matters_to_scripts(spec.id);
+    plan.changes_all |= spec.has(CommandFlag::kWrite);
+    has_read_all |= spec.has(CommandFlag::kReadonly);
+  }
+  return plan;
+}
+
+/// A transaction uses the largest quorum that one of its commands asks for (DPUT ... W 3), and
+/// never less than is configured.
+void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overall) {
+  const auto given = [](uint8_t replicas) {
+    return replicas == QuorumSpec::kAsConfigured ? uint8_t{0} : replicas;
+  };
+  const auto raise = [&](uint8_t* part, uint8_t asked, uint8_t of_keyspace, uint8_t of_node) {
+    *part =
+        asked > std::max(given(*part), of_keyspace != 0 ? of_keyspace : of_node) ? asked : *part;
+  };
+  const QuorumSpec& own = operation.quorum;
+  const SessionSettings& settings = hub.settings();
+  const Keyspace* const keyspace = hub.keyspace_of(operation.key);
+  raise(&overall->r, std::max(given(own.r), own.pr), keyspace != nullptr ? keyspace->read : 0,
+        settings.read_quorum);
+  raise(&overall->w, std::max({given(own.w), given(own.dw), own.pw}),
+        keyspace != nullptr ? keyspace->write : 0, settings.write_quorum);
+  raise(&overall->dw, given(own.dw), 0, settings.durable_quorum);
+  if (own.timeout_ms > std::max(overall->timeout_ms, settings.request_timeout_ms)) {
+    overall->timeout_ms = own.timeout_ms;
   }
 }
 
-/// What a queue touches, and what is watched: each key once.
-struct KeysOfTransaction {
-  std::vector<KeyRef> keys;
-  size_t on_keys = 0;  // so many of its commands are
-  bool has_script = false;
-  bool changes_all = false;  // it changes what has no key
-  bool reads_all = false;    // or reads it: all before must have been done
-  bool are_of_one_partition = true;
-  bool are_of_one_database = true;
-  bool have_same_slots = true;  // though perhaps several keyspaces
-};
-
-/// Looks no further than it has to for queues without WATCH.
-class KeyFinder {
- public:
-  KeyFinder(const Watches& watches, const KeyLayout& layout)
-      : layout_(layout), is_watched_(!watches.empty()) {
-    for (const WatchedKey& key : watches.all()) {
-      add(key.database, key.name);
-    }
+/// Runs a command on versions up to its first operation, to learn its quorum. Returns false if the
+/// command inspects single replicas, which it then does after the commit.
+bool inspect_versions_command(Session& client, const ProcedureCommand& command,
+                              ProcedureCall::Input* input) {
+  SessionHub& hub = client.hub();
+  std::unique_ptr<ScriptSession> session = hub.scripts().take_session();
+  if (session == nullptr) {
+    return true;
   }
+  ProcedureResult unused;
+  KeyAccess no_keys(hub, input->request, unused);
+  session->begin({.user = client.shared_user(), .keys = &no_keys});
+  session->select(command.database, /*is_of_lua=*/true);  // so that it uses no other thread
+  session->run(*command.spec, command.args, command.version, command.spec->run);
+  const Operation* const operation = session->blocked_operation();
+  const bool is_for_leader =
+      operation != nullptr && (operation->kind == OpKind::kRead || is_write(operation->kind));
+  if (is_for_leader) {
+    raise_quorum(hub, *operation, &input->quorum);
+  }
+  hub.scripts().give_back(std::move(session));
+  return is_for_leader;
+}
 
-  KeysOfTransaction find(const Transaction& transaction, uint8_t database) {
-    transaction.for_each([&](const CommandSpec& spec, std::span<const std::string_view> args) {
-      if (spec.id == CommandId::kSelect) {
-        const int64_t number = parse_int64(args[1]).value_or(-1);
-        database = number >= 0 && number < kDatabases ? static_cast<uint8_t>(number) : database;
+void exec_at_leader(Call& call, QueuePlan& plan) {
+  Session& session = call.session();
+  WorkerScripts& scripts = call.hub().scripts();
+  auto input = std::make_shared<ProcedureCall::Input>();
+  Transaction& queue = input->queue = std::exchange(session.transaction(), {});
+  input->request.is_transaction = true;
+  input->request.watched = session.watches().take();
+  input->request.commands.reserve(plan.on_keys.size());
+  std::vector<size_t> positions;
+  positions.reserve(plan.on_keys.size());
+  size_t loaded = 0;
+  for (auto& [position, command] : plan.on_keys) {
+    if (is_script_call(*command.spec)) {
+      std::string error;
+      // A SCRIPT LOAD runs, and reports its errors, after the commit. Its script is needed now.
+      for (; loaded < position; ++loaded) {
+        if (queue.spec_of(loaded).id == CommandId::kScriptLoad && !queue.is_refused(loaded)) {
+          static_cast<void>(cache_script(scripts, queue.args_of(loaded)[2], &error));
+        }
       }
-      if (!is_on_keys(spec)) {
-        found_.changes_all |= spec.has(CommandFlag::kWrite);
-        found_.reads_all |= spec.has(CommandFlag::kReadonly);
-        return;
+      command.script = parse_script_request(scripts, *command.spec, command.args, &error);
+      if (!command.script) {
+        queue.result_of(position).reply = encode_error(error);
+        continue;
       }
-      ++found_.on_keys;
-      found_.has_script |= spec.group == "scripting";
-      for_each_key(spec, args, [&](size_t index) { add(database, args[index]); });
-    });
-    return std::move(found_);
-  }
-
- private:
-  void add(uint8_t database, std::string_view name) {
-    if ((!is_watched_ && !found_.are_of_one_partition) || !names_.emplace(database, name).second) {
-      return;
+    } else if (is_on_versions(*command.spec) &&
+               !inspect_versions_command(session, command, input.get())) {
+      continue;
     }
-    found_.keys.push_back(layout_.client_key(database, name));
-    const PartitionIndex first = found_.keys.front().partition;
-    const PartitionIndex last = found_.keys.back().partition;
-    found_.are_of_one_database &= database == found_.keys.front().database;
-    found_.are_of_one_partition &= lie_together(found_.keys.front(), found_.keys.back());
-    found_.have_same_slots &=
-        layout_.partitions().first_layer(last) == layout_.partitions().first_layer(first);
+    positions.push_back(position);
+    input->request.commands.push_back(std::move(command));
   }
-
-  const KeyLayout& layout_;
-  bool is_watched_;
-  std::set<std::pair<uint8_t, std::string_view>> names_;
-  KeysOfTransaction found_;
-};
+  const bool hands_back =
+      session.in_flight() == 1 && (!queue.is_self_contained() || session.is_observed() ||
+                                   queue.queued_bytes() >= kLargeValueBytes);
+  call.start(std::make_unique<ExecCall>(session, std::move(input), plan.footprint,
+                                        std::move(positions), hands_back));
+}
 
 void refuse_transaction(Call& call, std::string_view error) {
   call.session().watches().clear();
@@ -273,65 +275,36 @@ void refuse_transaction(Call& call, std::string_view error) {
   call.error(error);
 }
 
-void exec_watched(Call& call, KeysOfTransaction found) {
-  if (found.on_keys > 0 && !found.are_of_one_database) {
-    refuse_transaction(call, kSeveralDatabases);
-  } else if (found.changes_all || (found.on_keys > 0 && !found.are_of_one_partition)) {
-    refuse_transaction(
-        call, found.changes_all || !found.have_same_slots ? kSeveralPartitions : kSeveralLayers);
-  } else if (found.on_keys == 0) {
-    call.start(std::make_unique<CheckThenRun>());
-  } else if (found.keys.size() > TransactionProgram::kKeysMax) {
-    refuse_transaction(call, "EXECABORT Transaction discarded: after WATCH it may use at most " +
-                                 std::to_string(TransactionProgram::kKeysMax) + " keys");
-  } else {
-    exec_as_one(call, std::move(found.keys));
-  }
-}
-
-size_t small_bytes_of(const Transaction& transaction) {
-  size_t bytes = 0;
-  transaction.for_each([&bytes](const CommandSpec&, std::span<const std::string_view> args) {
-    for (const std::string_view arg : args) {
-      bytes += sizeof(std::string) + (arg.size() <= kLargeRecordBytes ? arg.size() : 0);
-    }
-  });
-  return bytes;
-}
-
-void exec_unwatched(Call& call, KeysOfTransaction found) {
-  const Transaction& transaction = call.session().transaction();
-  const bool fits = found.keys.size() <= TransactionProgram::kKeysMax &&
-                    transaction.size() <= kCommandsAsOneMax &&
-                    transaction.queued_bytes() <= TransactionProgram::kBytesMax &&
-                    small_bytes_of(transaction) <= kSmallBytesAsOneMax;
-  const bool is_one_script = found.has_script && found.on_keys == 1;  // isolated by itself
-  if (fits && !found.keys.empty() && found.are_of_one_partition && !found.changes_all &&
-      !found.reads_all && !is_one_script) {
-    exec_as_one(call, std::move(found.keys));
-  } else {
-    start_without_isolation(call);
-  }
-}
-
+/// Session::route() has checked the queue against the user's rules.
 void run_exec(Call& call) {
   Session& session = call.session();
-  Transaction& transaction = session.transaction();
+  const Transaction& transaction = session.transaction();
   if (!transaction.queueing()) {
-    call.error(error_text::kExecWithoutMulti);
-    return;
+    return call.error(error_text::kExecWithoutMulti);
   }
   if (transaction.broken()) {
-    refuse_transaction(call, error_text::kExecAbort);
-    return;
+    return refuse_transaction(call, error_text::kExecAbort);
   }
-  transaction.check_access(session.user());
-  KeysOfTransaction found =
-      KeyFinder(session.watches(), call.hub().layout()).find(transaction, session.database());
-  if (session.watches().empty()) {
-    exec_unwatched(call, std::move(found));
+  QueuePlan plan = plan_queue(session);
+  const Footprint& footprint = plan.footprint;
+  const bool is_watched = !session.watches().empty();
+  const bool is_atomic = !plan.on_keys.empty() && !footprint.spans_partitions &&
+                         !plan.changes_all && plan.is_separable && (is_watched || !plan.reads_all);
+  // A single command is atomic by itself, and keeps its own quorum.
+  const bool is_trivial =
+      plan.on_keys.size() == 1 &&
+      (footprint.keys <= 1 || is_script_call(*plan.on_keys.front().second.spec)) && !is_watched &&
+      session.in_flight() == 1;
+  if (is_atomic && !is_trivial) {
+    exec_at_leader(call, plan);
+  } else if (!is_watched) {
+    start_without_isolation(call);
+  } else if (plan.on_keys.empty() && !plan.changes_all) {
+    call.start(std::make_unique<CheckThenRun>());
+  } else if (plan.changes_all || footprint.spans_slot_ranges) {
+    refuse_transaction(call, kSeveralPartitions);
   } else {
-    exec_watched(call, std::move(found));
+    refuse_transaction(call, footprint.spans_partitions ? kSeveralLayers : kNotAsOne);
   }
 }
 
@@ -351,72 +324,6 @@ constexpr CommandSpec kExecCommands[] = {
 };
 
 }  // namespace
-
-bool ends_exec(Call& call, std::span<const Outcome> reads, std::span<const WatchedKey> watched) {
-  bool ends =
-      std::ranges::any_of(reads, [&call](const Outcome& read) { return call.failed(read); });
-  for (size_t i = 0; i < watched.size() && !ends; ++i) {
-    ends = witness(reads[i], call.now_ms()) != watched[i].witness;
-    if (ends) {
-      call.reply().null_array();
-    }
-  }
-  if (ends) {
-    call.session().transaction().clear();
-  }
-  return ends;
-}
-
-bool ends_as_one(Call& call, const Outcome& outcome, bool is_watched) {
-  const bool is_too_much =
-      outcome.code == OutcomeCode::kOk && !outcome.applied && outcome.has_value;
-  if (!is_watched && (is_too_much || outcome.code == OutcomeCode::kRecordTooLarge ||
-                      outcome.code == OutcomeCode::kMembersTooOld)) {
-    start_without_isolation(call);
-    return true;
-  }
-  if (is_too_much) {
-    call.error("EXECABORT Transaction discarded: after WATCH its commands may copy at most " +
-               std::to_string(TransactionProgram::kCopiedBytesMax >> 20) + " MB of values");
-  } else if (!call.failed(outcome)) {
-    return false;
-  }
-  call.session().transaction().clear();
-  return true;
-}
-
-void exec_apart(Call& call, bool is_watched) {
-  is_watched ? refuse_transaction(call, kNotAsOne) : start_without_isolation(call);
-}
-
-QuorumSpec quorum_of_actions(SessionHub& hub, const KeyRef& key,
-                             std::span<const TransactionProgram::Action> actions) {
-  QuorumSpec overall;
-  uint8_t read = 0;
-  uint8_t write = 0;
-  uint8_t durable = 0;
-  const auto given = [](uint8_t copies) {
-    return copies == QuorumSpec::kAsConfigured ? uint8_t{0} : copies;
-  };
-  for (const TransactionProgram::Action& action : actions) {
-    const QuorumSpec& own = action.operation.quorum;
-    // Only primaries count for a transaction.
-    read = std::max({read, given(own.r), own.pr});
-    write = std::max({write, given(own.w), given(own.dw), own.pw});
-    durable = std::max(durable, given(own.dw));
-    if (own.timeout_ms > std::max(overall.timeout_ms, hub.settings().request_timeout_ms)) {
-      overall.timeout_ms = own.timeout_ms;
-    }
-  }
-  const Keyspace* keyspace = hub.keyspace_of(key);
-  const auto above = [](uint8_t asked, uint8_t of_keyspace, uint8_t of_node) {
-    return asked > (of_keyspace != 0 ? of_keyspace : of_node) ? asked : QuorumSpec::kAsConfigured;
-  };
-  overall.r = above(read, keyspace == nullptr ? 0 : keyspace->read, hub.settings().read_quorum);
-  overall.w = above(write, keyspace == nullptr ? 0 : keyspace->write, hub.settings().write_quorum);
-  overall.dw = above(durable, 0, hub.settings().durable_quorum);
-  return overall;
-}
 
 std::span<const CommandSpec> exec_commands() {
   return kExecCommands;

@@ -13,7 +13,8 @@
 #include "server/commands/handlers.h"
 #include "server/commands/library_load.h"
 #include "server/commands/options.h"
-#include "server/commands/script_run.h"
+#include "server/lua/library_store.h"
+#include "server/session/procedure_call.h"
 
 namespace kindred {
 
@@ -308,7 +309,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 constexpr CommandSpec kFunctionsCommands[] = {
     {.name = "fcall",
      .id = CommandId::kFcall,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -327,7 +328,7 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .syntax = "function numkeys [key ...] [arg ...]"},
     {.name = "fcall_ro",
      .id = CommandId::kFcallRo,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -355,22 +356,6 @@ constexpr CommandSpec kFunctionsCommands[] = {
 };
 
 }  // namespace
-
-std::optional<ScriptRequest> fcall_request(Call& call) {
-  const auto table = call.hub().scripts().libraries().table();
-  const LibraryTable::Function* const function = table->find(call.arg(1));
-  if (function == nullptr) {
-    call.error("ERR Function not found");
-    return std::nullopt;
-  }
-  const auto key_count = parse_int64(call.arg(2));
-  if (!key_count) {
-    call.error("ERR Bad number of keys provided");
-    return std::nullopt;
-  }
-  return check_key_count(call, *key_count) ? request_to_run(call, {nullptr, *function}, *key_count)
-                                           : std::nullopt;
-}
 
 std::span<const CommandSpec> functions_commands() {
   return kFunctionsCommands;

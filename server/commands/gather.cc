@@ -10,34 +10,7 @@ void Gather::start(Call& call) {
   args_ = call.args();
   total_ = (args_.size() - first_ + stride_ - 1) / stride_;
   begin(call);
-  if (!take_answers(call)) {
-    ask_next(call);
-  }
-}
-
-bool Gather::record(Call& call) {
-  args_ = call.args();
-  for (size_t index = first_; index < args_.size(); index += stride_) {
-    if (!call.record(operation(call, index))) {
-      return false;
-    }
-  }
-  return true;
-}
-
-/// Of a transaction that ran as one.
-bool Gather::take_answers(Call& call) {
-  for (; answered_ < total_; ++answered_) {
-    Outcome* outcome = call.transaction_answer(operation(call, first_ + answered_ * stride_));
-    if (outcome == nullptr) {
-      return false;
-    }
-    took(call, answered_, *outcome);
-  }
-  asked_ = answered_;
-  ended_ = true;
-  end(call);
-  return true;
+  ask_next(call);
 }
 
 Operation Gather::operation(Call& call, size_t index) {
@@ -48,9 +21,7 @@ Operation Gather::operation(Call& call, size_t index) {
 }
 
 /// Asks for as many as may be in flight; the next wave begins when the whole last one is answered,
-/// as a part's number says its place in the wave alone. A key that is named twice, and whose
-/// requests must not overlap, waits for its earlier one: nothing else of the connection is in the
-/// way (Call::must_wait).
+/// as a part's number says its place in the wave alone.
 void Gather::ask_next(Call& call) {
   pump_.run([&] {
     if (asked_ == total_) {
@@ -61,14 +32,9 @@ void Gather::ask_next(Call& call) {
         return false;
       }
       wave_begin_ = asked_;
-      held_.clear();
     }
     const size_t index = first_ + asked_ * stride_;
     const Operation next = operation(call, index);
-    if (!call.may_ask(next)) {
-      return false;
-    }
-    held_.push_back({call.hub().access_of(next), KeyConflicts::bucket_of(next.key.hash)});
     const auto part = static_cast<uint32_t>(asked_ - wave_begin_);
     ++asked_;
     call.ask(next, part);
@@ -81,7 +47,6 @@ void Gather::ask_next(Call& call) {
 }
 
 void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
-  call.release_key(held_[part].access, held_[part].bucket);
   ++answered_;
   took(call, wave_begin_ + part, outcome);
   ask_next(call);

@@ -17,7 +17,6 @@ class Gather : public Task {
   Gather(size_t first, size_t stride) : first_(first), stride_(stride) {}
 
   void start(Call& call) final;
-  [[nodiscard]] bool record(Call& call) final;
   bool holds_arguments() const final { return asked_ < total_; }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
 
@@ -38,7 +37,6 @@ class Gather : public Task {
 
  private:
   Operation operation(Call& call, size_t index);
-  bool take_answers(Call& call);
   void took(Call& call, size_t part, Outcome& outcome);
   void ask_next(Call& call);
   void end(Call& call);
@@ -49,12 +47,7 @@ class Gather : public Task {
   size_t total_ = 0;
   size_t asked_ = 0;
   size_t answered_ = 0;
-  struct Held {
-    Access access = Access::kPlain;
-    uint8_t bucket = 0;
-  };
-  size_t wave_begin_ = 0;   // first key of the parts in flight
-  std::vector<Held> held_;  // of the parts in flight
+  size_t wave_begin_ = 0;  // first key of the parts in flight
   Pump pump_;
   bool ended_ = false;
   bool some_written_ = false;  // or may have been

@@ -42,15 +42,6 @@ void run_pfadd(Call& call) {
   submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), tell_pfadd);
 }
 
-void tell_distinct(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kOk && !outcome.is_answered) {
-    // A node of the version before told the full state.
-    answer_question({.what = StringQuestion::What::kDistinct},
-                    found_sibling(outcome, call.now_ms()), &outcome);
-  }
-  tell_pfadd(call, outcome);
-}
-
 /// Joins what reads of several keys found, in whatever order their answers come. Of several flaws
 /// that of the first key is told.
 class Union {
@@ -109,16 +100,14 @@ class CountUnion final : public Gather {
 
 void run_pfcount(Call& call) {
   if (call.arg_count() > 2) {
-    if (!call.must_wait(OpKind::kRead, 1, 1)) {
-      call.start(std::make_unique<CountUnion>());
-    }
+    call.start(std::make_unique<CountUnion>());
     return;
   }
   const std::string question = encode_question({.what = StringQuestion::What::kDistinct});
   Operation read = call.operation(OpKind::kRead);
   read.flags = op_flag::kWantAnswer;
   read.value = Value::borrowed(question);
-  call.submit(read, tell_distinct);
+  call.submit(read, tell_pfadd);
 }
 
 /// PFMERGE: reads the sources, a few at a time, and has the destination take in what they hold

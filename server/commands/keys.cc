@@ -131,7 +131,6 @@ class Wait final : public Task {
   void start(Call& call) override { ask(call); }
 
   void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    call.release_key(access_, bucket_);
     const uint64_t now_ms = call.now_ms();
     reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
                                       ? outcome.integer
@@ -162,8 +161,6 @@ class Wait final : public Task {
       operation.context.covered.add_dot(dot);
     }
     operation.quorum.timeout_ms = static_cast<uint32_t>(ask_ms_);
-    bucket_ = KeyConflicts::bucket_of(operation.key.hash);
-    access_ = call.hub().access_of(operation);
     call.ask(operation, 0);
   }
 
@@ -172,8 +169,6 @@ class Wait final : public Task {
   uint64_t asked_at_ms_ = 0;
   uint64_t ask_ms_ = 0;
   int64_t reached_ = 0;
-  Access access_ = Access::kPlain;
-  uint8_t bucket_ = 0;
 };
 
 /// Of the key, not of its value.
@@ -222,9 +217,7 @@ void run_del(Call& call) {
     call.submit(call.modification(string_change::Delete{}), tell_count);
     return;
   }
-  if (!call.must_wait(OpKind::kModify, 1, 1)) {
-    call.start(std::make_unique<DeleteMany>());
-  }
+  call.start(std::make_unique<DeleteMany>());
 }
 
 void run_exists(Call& call) {
@@ -232,9 +225,7 @@ void run_exists(Call& call) {
     ask_about(call, tell_whether_found);
     return;
   }
-  if (!call.must_wait(OpKind::kRead, 1, 1)) {
-    call.start(std::make_unique<CountMany>());
-  }
+  call.start(std::make_unique<CountMany>());
 }
 
 void run_wait(Call& call) {

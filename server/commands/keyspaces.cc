@@ -72,10 +72,6 @@ void run_keyspace_set(Call& call) {
   if (!wrong.empty()) {
     return call.error("ERR " + wrong);
   }
-  if ((request.keyspace.together || has_key_prefix(request.keyspace.pattern)) &&
-      refuse_for_older_members(call)) {
-    return;
-  }
   call.start(std::make_unique<ChangeKeyspaces>(std::move(request)));
 }
 

@@ -108,19 +108,6 @@ class Lcs final : public Stages {
     return {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
   }
 
-  bool record_stages(Call& call) override {
-    const auto reads = both_reads(call);
-    return call.record(reads[0]) && call.record(reads[1]);
-  }
-
-  void tell_stages(Call& call) override {
-    std::vector<Outcome> outcomes;
-    for (const Operation& read : both_reads(call)) {
-      outcomes.push_back(*call.transaction_answer(read));
-    }
-    tell(call, outcomes);
-  }
-
   void tell(Call& call, std::vector<Outcome>& outcomes) {
     if (any_failed(call, outcomes, false)) {
       return;

@@ -53,15 +53,14 @@ LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> l
       from_(from) {}
 
 LoadLibraries::~LoadLibraries() {
-  if (place_ != nullptr) {
-    place_->runner->finish();
-    scripts_.give_back(place_);
+  if (runner_ != nullptr) {
+    scripts_.give_back(runner_);
   }
 }
 
 void LoadLibraries::start(Call& call) {
-  place_ = scripts_.take_place();
-  if (place_ == nullptr) {
+  runner_ = scripts_.take_runner();
+  if (runner_ == nullptr) {
     call.error("TRYAGAIN too many scripts run at this node, nothing was applied");
     return;
   }
@@ -73,7 +72,7 @@ void LoadLibraries::number_done(Call& call, uint64_t) {
 }
 
 void LoadLibraries::go_on(Call& call) {
-  ScriptRunner& runner = *place_->runner;
+  ScriptRunner& runner = *runner_;
   std::string flaw;
   while (next_ < libraries_.size()) {
     if (!runner.is_loading()) {
@@ -102,7 +101,7 @@ void LoadLibraries::go_on(Call& call) {
 }
 
 bool LoadLibraries::take_functions(Call& call) {
-  ScriptRunner& runner = *place_->runner;
+  ScriptRunner& runner = *runner_;
   std::string flaw;
   if (!runner.end_load(&flaw)) {
     fail(call, flaw);

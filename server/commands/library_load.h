@@ -35,7 +35,7 @@ class LoadLibraries final : public Task {
   std::string name_for_error(const std::string& name) const;
 
   WorkerScripts& scripts_;
-  WorkerScripts::Place* place_ = nullptr;
+  ScriptRunner* runner_ = nullptr;
   std::vector<std::shared_ptr<Library>> libraries_;
   LibraryStore::Policy policy_;
   From from_;

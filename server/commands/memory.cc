@@ -170,15 +170,7 @@ void run_memory_usage(Call& call) {
     }
   }
   call.slot().key = call.arg(2);
-  const Transaction& transaction = call.session().transaction();
-  if (transaction.recording() || transaction.runs_at_once() || transaction.has_answer()) {
-    // Of a script, or a queue that runs as one: a step can't depend on the answer of another.
-    Operation operation = call.operation(OpKind::kRead, 2);
-    operation.flags = op_flag::kWantState;
-    call.submit(operation, tell_memory);
-  } else if (!call.must_wait(OpKind::kRead, 2, call.arg_count())) {
-    call.start(std::make_unique<MemoryUsage>());
-  }
+  call.start(std::make_unique<MemoryUsage>());
 }
 
 constexpr CommandSpec kMemorySubcommands[] = {

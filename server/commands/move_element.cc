@@ -8,13 +8,13 @@
 #include "protocol/record/key.h"
 #include "replication/types/list_commands.h"
 #include "server/commands/options.h"
+#include "server/session/procedure_effects.h"
 
 namespace kindred {
 
 namespace {
 
 using What = ElementRequest::What;
-using Link = TransactionProgram::Link;
 
 /// An element is lent for so many times as long as a request may take: two follow.
 constexpr int64_t kLentTimes = 4;
@@ -47,31 +47,6 @@ std::optional<ListEnd> list_end_argument(Call& call, size_t index) {
   return std::nullopt;
 }
 
-MoveElement::Actions MoveElement::actions() const {
-  return {Action{1, request_at(What::kListEnd, from_), Link::kTakeElement},
-          Action{2, push_at(to_), Link::kPushElement},
-          Action{1, request_at(What::kPop, from_), Link::kIfSo}};
-}
-
-bool MoveElement::record_stages(Call& call) {
-  for (const Action& action : actions()) {
-    const KeyRef key = operation(call, OpKind::kModify, action.key).key;
-    if (!call.record(request_operation(key, action.request, &bytes_[0]), action.link)) {
-      return false;
-    }
-  }
-  return true;
-}
-
-void MoveElement::tell_stages(Call& call) {
-  std::vector<Outcome*> outcomes;
-  for (const Action& action : actions()) {
-    const KeyRef key = operation(call, OpKind::kModify, action.key).key;
-    outcomes.push_back(call.transaction_answer(request_operation(key, action.request, &bytes_[0])));
-  }
-  tell(call, *outcomes[0], *outcomes[1]);
-}
-
 bool MoveElement::is_refused(Call& call, std::span<const Outcome> outcomes) {
   if (std::any_of(outcomes.begin(), outcomes.end(),
                   [this](const Outcome& outcome) { return passes_over(outcome); })) {
@@ -81,72 +56,62 @@ bool MoveElement::is_refused(Call& call, std::span<const Outcome> outcomes) {
   return any_failed(call, outcomes, false);
 }
 
-void MoveElement::tell(Call& call, const Outcome& looked, const Outcome& pushed) {
-  if (call.failed(looked) || call.failed(pushed)) {
-    return;
-  }
-  if (const auto items = items_of(looked); items.empty()) {
-    none_found(call);
-  } else {
-    call.reply().bulk(items.front());
-  }
-}
-
 void MoveElement::begin(Call& call) {
   const KeyRef source = operation(call, OpKind::kRead, 1).key;
   const KeyRef destination = operation(call, OpKind::kRead, 2).key;
-  if (source.partition == destination.partition) {
-    run_as_one(call);
+  if (call.session().is_in_procedure()) {
+    move_atomically(call);
+  } else if (source.partition == destination.partition) {
+    send_to_leader(call);
   } else {
     look(call);
   }
 }
 
-void MoveElement::run_as_one(Call& call) {
-  TransactionProgram program;
-  const KeyRef source = operation(call, OpKind::kModify, 1).key;
-  const KeyRef destination = operation(call, OpKind::kModify, 2).key;
-  program.keys.push_back({source});
-  if (source.key != destination.key) {
-    program.keys.push_back({destination});
-  }
-  std::array<std::string, 3> requests;
-  for (const Action& action : actions()) {
-    const size_t key = action.key == 2 ? program.keys.size() - 1 : 0;
-    Operation operation =
-        request_operation(program.keys[key].ref, action.request, &requests[program.actions.size()]);
-    operation.flags |= call.hub().flags_for_events();
-    program.actions.push_back({key, operation, action.link});
-  }
-  Operation as_one;
-  as_one.kind = OpKind::kModify;
-  as_one.modification = Modification::kTransaction;
-  as_one.key = source;
-  bytes_[0] = encode_program(program);
-  as_one.value = Value::borrowed(bytes_[0]);
-  put_in_line(&as_one);
-  ask_one(call, as_one, [this](Call& answered, std::vector<Outcome>& outcomes) {
-    if (is_refused(answered, outcomes)) {
-      return;
+void MoveElement::send_to_leader(Call& call) {
+  stamp_request(call, &procedure_);
+  procedure_.commands = {{&call.spec(), args(), call.session().database(), RespVersion::kResp2}};
+  Operation request = procedure_operation(call.session().key(arg(1)),
+                                          Value::taken(encode_procedure(procedure_, false)));
+  put_in_line(&request);
+  ask_one(call, request, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    if (!is_refused(answered, outcomes)) {
+      take_result(answered, outcomes.front());
     }
-    if (outcomes.front().value.bytes().empty()) {
-      return none_found(answered);  // others wait for the list
-    }
-    TransactionProgram done;
-    std::vector<Outcome> told;
-    if (!decode_program(bytes_[0], &done) ||
-        !decode_action_outcomes(outcomes.front().value.bytes(), &told) ||
-        told.size() != done.actions.size()) {
-      answered.error(error_text::kUnreadableAnswer);
-      return;
-    }
-    for (size_t i = 0; i < told.size(); ++i) {
-      TransactionProgram::Action& action = done.actions[i];
-      action.operation.key = answered.session().key(done.keys[action.key].ref.key);
-      answered.hub().publish_action(answered.spec(), action.operation, told[i]);
-    }
-    tell(answered, told[0], told[1]);
   });
+}
+
+void MoveElement::take_result(Call& call, Outcome& outcome) {
+  if (outcome.value.size() == 0) {
+    return none_found(call);  // other clients wait for the list
+  }
+  ProcedureResult result;
+  if (!accept_result(call, procedure_, call.session().next_write_order(), outcome, &result)) {
+    return;
+  }
+  if (result.status != ProcedureResult::Status::kDone) {
+    ++call.hub().stats().commands_not_isolated;
+    return look(call);  // the keys are being migrated
+  }
+  const std::string_view reply = result.commands.front().reply.bytes();
+  reply == "$-1\r\n" ? none_found(call) : forward_reply(call, result.commands.front());
+}
+
+void MoveElement::move_atomically(Call& call) {
+  ask_one(
+      call,
+      request_operation(call.session().key(arg(1)), request_at(What::kListEnd, from_), &bytes_[0]),
+      [this](Call& answered, std::vector<Outcome>& outcomes) {
+        if (answered.failed(outcomes.front())) {
+          return;
+        }
+        const std::vector<std::string_view> items = items_of(outcomes.front());
+        if (items.empty()) {
+          return none_found(answered);
+        }
+        element_ = items.front();
+        push(answered);
+      });
 }
 
 /// Redis looks at both lists first, and at the second one only if there is something to be moved.
@@ -200,6 +165,8 @@ void MoveElement::push(Call& call) {
               take(answered);
             } else if (pushed.code == OutcomeCode::kNoQuorumWrite) {
               static_cast<void>(any_failed(answered, outcomes, true));  // it may be in both
+            } else if (answered.session().is_in_procedure()) {
+              static_cast<void>(answered.failed(pushed));
             } else {
               give_back(answered, std::move(pushed));
             }
@@ -208,7 +175,9 @@ void MoveElement::push(Call& call) {
 
 void MoveElement::take(Call& call) {
   ElementRequest request = request_at(What::kPop, from_);
-  request.arguments = {place_};
+  if (!call.session().is_in_procedure()) {
+    request.arguments = {place_};
+  }
   ask_one(call, request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_[0]),
           [this](Call& answered, std::vector<Outcome>& outcomes) {
             if (!any_failed(answered, outcomes, true)) {

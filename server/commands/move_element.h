@@ -1,15 +1,14 @@
 #pragma once
 
-#include <array>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "replication/types/list_places.h"
-#include "replication/types/transaction.h"
 #include "server/commands/elements.h"
 #include "server/commands/stages.h"
+#include "server/session/procedure_messages.h"
 
 namespace kindred {
 
@@ -35,20 +34,10 @@ class MoveElement : public Stages {
   virtual void put_in_line(Operation*) const {}
 
  private:
-  struct Action {
-    size_t key;  // argument
-    ElementRequest request;
-    TransactionProgram::Link link;
-  };
-  using Actions = std::array<Action, 3>;
-  /// Look, push, take. So a list that is rotated is never empty, and keeps its lifetime.
-  Actions actions() const;
-
-  bool record_stages(Call& call) override;
-  void tell_stages(Call& call) override;
-
-  void run_as_one(Call& call);
-  void tell(Call& call, const Outcome& looked, const Outcome& pushed);
+  void send_to_leader(Call& call);
+  void take_result(Call& call, Outcome& outcome);
+  /// At the leader. It pushes before it pops, so a rotated list is never empty and keeps its TTL.
+  void move_atomically(Call& call);
   /// True where something failed: then the reply is written, or this goes on by none_found().
   bool is_refused(Call& call, std::span<const Outcome> outcomes);
 
@@ -59,6 +48,7 @@ class MoveElement : public Stages {
   void take(Call& call);
   void give_back(Call& call, Outcome refused);
 
+  ProcedureRequest procedure_;
   ListEnd from_;
   ListEnd to_;
   std::string element_;

@@ -15,13 +15,11 @@
 #include "server/commands/stages.h"
 
 // Commands that write one key by what others hold. The keys may live at different nodes, so each
-// key's part is a request of its own and the whole is not atomic, unless a transaction runs as one.
+// key's part is a request of its own and the whole is not atomic, unless it runs in a procedure.
 
 namespace kindred {
 
 namespace {
-
-using Link = TransactionProgram::Link;
 
 constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
 
@@ -43,51 +41,10 @@ class CopyTo : public Stages {
   virtual void target_exists(Call& call) = 0;
   /// The target is written; `source` is what was read.
   virtual void copied(Call& call, const State& source) = 0;
-  /// The same in a transaction that ran as one.
-  virtual void done(Call& call) = 0;
-  virtual bool removes_source() const { return false; }
 
  private:
-  bool record_stages(Call& call) final {
-    return call.record(operation(call, OpKind::kRead, 1), Link::kTake) &&
-           call.record(put_action(call), Link::kPut) &&
-           (!removes_source() || call.record(delete_action(call), Link::kIfSo));
-  }
-
-  void tell_stages(Call& call) final {
-    const Outcome& taken = *call.transaction_answer(operation(call, OpKind::kRead, 1));
-    const Outcome& put = *call.transaction_answer(put_action(call));
-    if (removes_source()) {
-      static_cast<void>(call.transaction_answer(delete_action(call)));
-    }
-    if (call.failed(taken) || call.failed(put)) {
-      return;
-    }
-    if (!taken.applied) {
-      source_missing(call);
-    } else if (!put.applied) {
-      target_exists(call);
-    } else {
-      done(call);
-    }
-  }
-
   KeyRef target_key(Call& call) const {
     return call.hub().layout().client_key(target_.database, arg(target_.argument));
-  }
-
-  Operation put_action(Call& call) const {
-    Operation action;
-    pack_change(string_change::ConditionalSet{.terms = {.if_absent = target_.only_if_absent}},
-                &action);
-    action.key = target_key(call);
-    return action;
-  }
-
-  Operation delete_action(Call& call) const {
-    Operation action = operation(call, OpKind::kModify, 1);
-    pack_change(string_change::Delete{}, &action);
-    return action;
   }
 
   void begin(Call& call) final {
@@ -167,8 +124,7 @@ class CopyKey final : public CopyTo {
  private:
   void source_missing(Call& call) override { call.reply().integer(0); }
   void target_exists(Call& call) override { call.reply().integer(0); }
-  void copied(Call& call, const State&) override { done(call); }
-  void done(Call& call) override { call.reply().integer(1); }
+  void copied(Call& call, const State&) override { call.reply().integer(1); }
 };
 
 /// The old name goes with exactly the versions that were read: what another client writes under it
@@ -185,21 +141,24 @@ class Rename final : public CopyTo {
   void target_exists(Call& call) override { call.reply().integer(0); }
   void copied(Call& call, const State& source) override {
     Operation remove = operation(call, OpKind::kRemove, 1);
-    remove.context = context_of_read(source);
+    if (call.session().is_in_procedure()) {
+      pack_change(string_change::Delete{}, &remove);
+    } else {
+      remove.context = context_of_read(source);
+    }
     ask_one(call, remove, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (!any_failed(answered, outcomes, true)) {
         done(answered);
       }
     });
   }
-  void done(Call& call) override {
+  void done(Call& call) const {
     if (tells_number_) {
       call.reply().integer(1);
     } else {
       call.reply().ok();
     }
   }
-  bool removes_source() const override { return true; }
 
   bool tells_number_;
 };
@@ -244,31 +203,6 @@ class SetManyIfAbsent final : public Stages {
         write(answered);
       }
     });
-  }
-
-  bool record_stages(Call& call) override {
-    choose_arguments();
-    Link link = Link::kExpectNone;
-    for (const size_t index : keys_) {
-      if (!call.record(operation(call, OpKind::kRead, index), link)) {
-        return false;
-      }
-      link = Link::kExpectNoneToo;
-    }
-    return std::ranges::all_of(
-        keys_, [&](size_t index) { return call.record(write_of(call, index), Link::kIfSo); });
-  }
-
-  void tell_stages(Call& call) override {
-    choose_arguments();
-    bool none_exists = false;
-    for (const size_t index : keys_) {
-      none_exists = call.transaction_answer(operation(call, OpKind::kRead, index))->applied;
-    }
-    for (const size_t index : keys_) {
-      static_cast<void>(call.transaction_answer(write_of(call, index)));
-    }
-    call.reply().integer(none_exists ? 1 : 0);
   }
 
   Operation write_of(Call& call, size_t index) const {
@@ -425,8 +359,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary =
-         "Moves a key to another database. Not atomic: it is written there before it goes here.",
+     .summary = "Moves a key to another database. Atomic within one partition.",
      .syntax = "key db"},
     {.name = "msetnx",
      .id = CommandId::kMsetnx,
@@ -440,8 +373,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "string",
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
-     .summary = "Sets several keys unless one of them exists. Not atomic: what was set is taken "
-                "back where another client got in between.",
+     .summary = "Sets several keys unless one of them exists. Atomic within one partition.",
      .syntax = "key value [key value ...]",
      .tips = "request_policy:multi_shard response_policy:agg_min"},
     {.name = "rename",
@@ -460,7 +392,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Renames a key. Not atomic: the new one is written before the old one goes.",
+     .summary = "Renames a key. Atomic within one partition.",
      .syntax = "key newkey"},
     {.name = "renamenx",
      .id = CommandId::kRenamenx,

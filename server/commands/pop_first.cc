@@ -107,20 +107,6 @@ void PopFirst::look_at(Call& call, size_t first) {
   });
 }
 
-/// In a transaction that runs as one there is no going from key to key.
-bool PopFirst::record_stages(Call& call) {
-  return options_.keys == 1 && call.record(take(call, 0));
-}
-
-void PopFirst::tell_stages(Call& call) {
-  Outcome& outcome = *call.transaction_answer(take(call, 0));
-  if (call.failed(outcome)) {
-    return;
-  }
-  const Items items = items_of(outcome);
-  items.empty() ? call.reply().null_array() : tell(call, arg(options_.first_key), items);
-}
-
 Operation PopFirst::take(Call& call, uint32_t key) {
   const KeyRef ref = operation(call, OpKind::kModify, options_.first_key + key).key;
   Operation operation = request_operation(ref, request(), &bytes_);

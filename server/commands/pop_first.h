@@ -48,8 +48,6 @@ class PopFirst : public Stages {
 
  private:
   void begin(Call& call) final;
-  bool record_stages(Call& call) final;
-  void tell_stages(Call& call) final;
 
   Operation take(Call& call, uint32_t key);
   void try_all(Call& call);

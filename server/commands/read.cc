@@ -92,10 +92,6 @@ void tell_payload(Call& call, const Outcome& outcome) {
 void tell_answer(Call& call, Outcome& outcome) {
   StringQuestion question;
   static_cast<void>(decode_question(call.slot().key, &question));  // made by ask_string()
-  if (outcome.code == OutcomeCode::kOk && !outcome.is_answered) {
-    // A node of the version before told the full state.
-    answer_question(question, found_sibling(outcome, call.now_ms()), &outcome);
-  }
   if (call.failed(outcome)) {
     return;
   }

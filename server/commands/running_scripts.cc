@@ -1,4 +1,4 @@
-// What runs for long at the workers of the node: SCRIPT KILL, FUNCTION KILL and FUNCTION STATS.
+// Commands on the busy scripts of all nodes: SCRIPT KILL, FUNCTION KILL and FUNCTION STATS.
 #include <algorithm>
 #include <cstdint>
 #include <memory>
@@ -16,42 +16,27 @@ namespace kindred {
 
 namespace {
 
-/// Those of busy-reply-threshold and more.
-template <typename Visit>
-void for_each_busy(SessionHub& hub, Visit visit) {
-  const uint64_t busy_us = uint64_t{hub.settings().busy_script_ms} * 1000;
-  const uint64_t now_us = hub.service().mono_us();
-  for (RunningScript* script : hub.scripts().running()) {
-    if (now_us - script->began_us() >= busy_us) {
-      visit(*script, (now_us - script->began_us()) / 1000);
-    }
-  }
-}
-
 class Kill final : public Task {
  public:
   explicit Kill(bool of_functions) : of_functions_(of_functions) {}
 
   void start(Call& call) override {
     call.ask_service([this](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [of_functions = of_functions_](SessionHub& hub) {
-        return kill_at(hub, of_functions);
-      });
+      service.poll(token,
+                   {.kind = Question::Kind::kKillScripts, .number = of_functions_ ? 1U : 0U});
     });
   }
 
-  void keys_done(Call& call, std::vector<std::string>& workers) override {
-    const auto has = [&](std::string_view told) {
-      return std::find(workers.begin(), workers.end(), told) != workers.end();
-    };
-    if (has(kKilled)) {
+  void keys_done(Call& call, std::vector<std::string>& packed) override {
+    const Tally tally = unpack_tally(packed);
+    if (tally.contains(kill_result::kKilled)) {
       call.reply().ok();
-    } else if (has(kWritten)) {
+    } else if (tally.contains(kill_result::kUnkillable)) {
       call.error(
           "UNKILLABLE Sorry the script already executed write commands against the dataset. You "
           "can either wait the script termination or kill the server in a hard way using the "
           "SHUTDOWN NOSAVE command.");
-    } else if (has(kOther)) {
+    } else if (tally.contains(kill_result::kOtherKind)) {
       call.error(busy_error(!of_functions_));
     } else {
       call.error("NOTBUSY No scripts in execution right now.");
@@ -59,25 +44,6 @@ class Kill final : public Task {
   }
 
  private:
-  static constexpr std::string_view kKilled = "killed";
-  static constexpr std::string_view kWritten = "written";
-  static constexpr std::string_view kOther = "other";  // scripts where functions are meant
-
-  static std::string kill_at(SessionHub& hub, bool of_functions) {
-    std::string_view told;
-    for_each_busy(hub, [&](RunningScript& script, uint64_t) {
-      if (script.is_function() != of_functions) {
-        told = told.empty() ? kOther : told;
-      } else if (!script.has_written()) {
-        script.kill();
-        told = kKilled;
-      } else if (told != kKilled) {
-        told = kWritten;
-      }
-    });
-    return std::string(told);
-  }
-
   bool of_functions_;
 };
 
@@ -87,18 +53,18 @@ class FunctionStats final : public Task {
   void start(Call& call) override {
     table_ = call.hub().scripts().libraries().table();
     call.ask_service([](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [](SessionHub& hub) { return longest_at(hub); });
+      service.poll(token, {.kind = Question::Kind::kBusyFunctions});
     });
   }
 
-  void keys_done(Call& call, std::vector<std::string>& workers) override {
+  void keys_done(Call& call, std::vector<std::string>& packed) override {
     uint64_t longest_ms = 0;
     std::string_view described;
-    for (const std::string_view told : workers) {
-      const size_t end = told.find('\n');
-      if (end != std::string_view::npos && std::stoull(std::string(told)) > longest_ms) {
-        longest_ms = std::stoull(std::string(told));
-        described = told.substr(end + 1);
+    const Tally tally = unpack_tally(packed);
+    for (const auto& [description, ms] : tally) {
+      if (ms >= longest_ms) {
+        longest_ms = ms;
+        described = description;
       }
     }
     ReplyWriter& reply = call.reply();
@@ -123,21 +89,6 @@ class FunctionStats final : public Task {
   }
 
  private:
-  /// For how long it runs, then what a reply says of it; empty where there is none.
-  static std::string longest_at(SessionHub& hub) {
-    uint64_t longest_ms = 0;
-    ReplyWriter described;
-    for_each_busy(hub, [&](RunningScript& script, uint64_t ms) {
-      if (script.is_function() && ms > longest_ms) {
-        longest_ms = ms;
-        described.buffer().clear();
-        script.describe(described);
-      }
-    });
-    return longest_ms == 0 ? std::string()
-                           : std::to_string(longest_ms) + "\n" + std::string(described.view());
-  }
-
   std::shared_ptr<const LibraryTable> table_;  // as the command found it
 };
 

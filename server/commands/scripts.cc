@@ -9,50 +9,11 @@
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
-#include "server/commands/script_run.h"
+#include "server/session/procedure_call.h"
 
 namespace kindred {
 
 namespace {
-
-constexpr std::string_view kNoScript = "NOSCRIPT No matching script. Please use EVAL.";
-
-/// The script of that text, ready to run; null where the error is written. `stays`: until SCRIPT
-/// FLUSH.
-ScriptStore::Known know_script(Call& call, std::string_view body, bool stays) {
-  WorkerScripts& scripts = call.hub().scripts();
-  ScriptStore::Known known = scripts.store().find(scripts.sha_of(body));
-  std::string flaw;
-  if (known == nullptr) {
-    known = make_script(body, &flaw);
-  }
-  if (known == nullptr) {
-    call.error("ERR " + flaw);
-    return nullptr;
-  }
-  if (!scripts.engine().compile(*known, &flaw)) {
-    call.error("ERR Error compiling script (new function): " + flaw);
-    return nullptr;
-  }
-  if (stays ? !scripts.store().load(known, call.service().cluster_now_ms())
-            : !scripts.store().add(known)) {
-    call.error("OOM the node keeps as many scripts as it may; see SCRIPT FLUSH");
-    return nullptr;
-  }
-  return known;
-}
-
-/// The script of that digest; null where the error is written.
-ScriptStore::Known find_script(Call& call, std::string_view sha) {
-  WorkerScripts& scripts = call.hub().scripts();
-  ScriptStore::Known known = scripts.store().find(sha);
-  std::string flaw;
-  if (known == nullptr || !scripts.engine().compile(*known, &flaw)) {
-    call.error(kNoScript);
-    return nullptr;
-  }
-  return known;
-}
 
 /// Answers SCRIPT LOAD or FLUSH once the other nodes in reach have heard of it: a client's next
 /// connection may be to any of them.
@@ -99,9 +60,11 @@ bool may_await_other_nodes(Call& call) {
 
 void run_script_load(Call& call) {
   const bool is_kept = call.hub().scripts().store().keeps(sha1_hex(call.arg(2)));
-  const ScriptStore::Known script = know_script(call, call.arg(2), true);
-  if (script == nullptr) {
-    return;
+  std::string error(kScriptCacheFull);
+  const ScriptStore::Known script = cache_script(call.hub().scripts(), call.arg(2), &error);
+  if (script == nullptr ||
+      !call.hub().scripts().store().load(script, call.service().cluster_now_ms())) {
+    return call.error(error);
   }
   if (!is_kept) {
     call.service().keep_script(script);
@@ -214,7 +177,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Ends the scripts of the node that run for long and have written nothing.",
+        .summary = "Ends the busy scripts of the cluster, unless their writes are already visible.",
         .tips = "request_policy:all_shards response_policy:one_succeeded",
     },
     {
@@ -236,7 +199,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
 constexpr CommandSpec kScriptsCommands[] = {
     {.name = "eval",
      .id = CommandId::kEval,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -255,7 +218,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "eval_ro",
      .id = CommandId::kEvalRo,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -274,7 +237,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "evalsha",
      .id = CommandId::kEvalsha,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -293,7 +256,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "evalsha_ro",
      .id = CommandId::kEvalshaRo,
-     .run = run_script_command,
+     .run = run_as_procedure,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -3,
@@ -321,24 +284,6 @@ constexpr CommandSpec kScriptsCommands[] = {
 };
 
 }  // namespace
-
-std::optional<ScriptRequest> eval_request(Call& call) {
-  const bool by_sha =
-      call.spec().id == CommandId::kEvalsha || call.spec().id == CommandId::kEvalshaRo;
-  constexpr size_t kShaDigits = 40;
-  if (by_sha && call.arg(1).size() != kShaDigits) {
-    call.error(kNoScript);
-    return std::nullopt;
-  }
-  const auto key_count = integer_argument(call, 2);
-  if (!key_count || !check_key_count(call, *key_count)) {
-    return std::nullopt;
-  }
-  ScriptStore::Known script =
-      by_sha ? find_script(call, call.arg(1)) : know_script(call, call.arg(1), false);
-  return script == nullptr ? std::nullopt
-                           : request_to_run(call, {std::move(script), {}}, *key_count);
-}
 
 std::span<const CommandSpec> scripts_commands() {
   return kScriptsCommands;

@@ -3,27 +3,13 @@
 #include <memory>
 #include <utility>
 
-#include "replication/ring/invariant.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {
 
 void Stages::start(Call& call) {
   args_ = call.args();
-  if (call.session().transaction().has_answer()) {
-    tell_stages(call);
-  } else {
-    begin(call);
-  }
-}
-
-bool Stages::record(Call& call) {
-  args_ = call.args();
-  return record_stages(call);
-}
-
-void Stages::tell_stages(Call&) {
-  require(false, "only what was recorded is answered");
+  begin(call);
 }
 
 Operation Stages::operation(Call& call, OpKind kind, size_t key_index) const {
@@ -38,11 +24,6 @@ void Stages::ask_all(Call& call, std::span<const Operation> operations, Next nex
   missing_ = operations.size();
   outcomes_.clear();
   outcomes_.resize(operations.size());
-  asked_.clear();
-  for (const Operation& operation : operations) {
-    asked_.push_back(
-        {call.hub().access_of(operation), KeyConflicts::bucket_of(operation.key.hash)});
-  }
   // Answers may come within the call that asks.
   asking_ = true;
   for (size_t i = 0; i < operations.size(); ++i) {
@@ -55,7 +36,6 @@ void Stages::ask_all(Call& call, std::span<const Operation> operations, Next nex
 }
 
 void Stages::operation_done(Call& call, uint32_t part, Outcome& outcome) {
-  call.release_key(asked_[part].access, asked_[part].bucket);
   outcomes_[part] = std::move(outcome);
   outcomes_[part].value.own();
   outcomes_[part].state.own();
@@ -123,35 +103,19 @@ class ReadThen final : public Task {
 
   void start(Call& call) override {
     const Operation operation = call.operation(OpKind::kRead, key_index_);
-    if (Outcome* outcome = call.transaction_answer(operation)) {
-      tell_(call, *outcome);
-      return;
-    }
-    bucket_ = KeyConflicts::bucket_of(operation.key.hash);
-    access_ = call.hub().access_of(operation);
     call.ask(operation, 0);
   }
-  [[nodiscard]] bool record(Call& call) override {
-    return call.record(call.operation(OpKind::kRead, key_index_));
-  }
-  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    call.release_key(access_, bucket_);
-    tell_(call, outcome);
-  }
+  void operation_done(Call& call, uint32_t, Outcome& outcome) override { tell_(call, outcome); }
 
  private:
   size_t key_index_;
-  Access access_ = Access::kPlain;
-  uint8_t bucket_ = 0;
   std::function<void(Call&, Outcome&)> tell_;
 };
 
 }  // namespace
 
 void read_then(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> tell) {
-  if (!call.must_wait(OpKind::kRead, key_index, call.arg_count())) {
-    call.start(std::make_unique<ReadThen>(key_index, std::move(tell)));
-  }
+  call.start(std::make_unique<ReadThen>(key_index, std::move(tell)));
 }
 
 }  // namespace kindred

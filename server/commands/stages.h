@@ -24,7 +24,6 @@ class Stages : public Task {
     }
   }
   void start(Call& call) final;
-  [[nodiscard]] bool record(Call& call) final;
   bool holds_arguments() const override { return true; }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
   void number_done(Call& call, uint64_t number) override;
@@ -34,10 +33,6 @@ class Stages : public Task {
 
   /// The first stage: asks, or writes the reply.
   virtual void begin(Call& call) = 0;
-  /// The command as a part of a transaction that runs as one: what record() is for, and the reply
-  /// out of what that came to, in place of begin().
-  [[nodiscard]] virtual bool record_stages(Call&) { return false; }
-  virtual void tell_stages(Call& call);
 
   std::span<const std::string_view> args() const { return args_; }
   std::string_view arg(size_t index) const { return args_[index]; }
@@ -62,13 +57,7 @@ class Stages : public Task {
  private:
   void go_on(Call& call);
 
-  struct Asked {
-    Access access = Access::kPlain;
-    uint8_t bucket = 0;
-  };
-
   std::span<const std::string_view> args_;
-  std::vector<Asked> asked_;
   std::vector<Outcome> outcomes_;
   size_t missing_ = 0;
   bool asking_ = false;

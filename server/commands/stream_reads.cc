@@ -63,35 +63,6 @@ class ReadStreams final : public Stages {
     try_keys(call, std::vector<uint32_t>(keys_));
   }
 
-  bool record_stages(Call& call) override {
-    if (is_of_group() && options_.keys > 1) {
-      return false;  // nothing is taken of any stream unless all have the group
-    }
-    prepare();
-    for (const uint32_t key : keys_) {
-      std::string bytes;
-      if (!call.record(operation_on(call, key, what(), &bytes))) {
-        return false;
-      }
-    }
-    return true;
-  }
-
-  void tell_stages(Call& call) override {
-    prepare();
-    std::vector<Outcome> outcomes;
-    outcomes.reserve(keys_.size());
-    for (const uint32_t key : keys_) {
-      std::string bytes;
-      outcomes.push_back(
-          std::move(*call.transaction_answer(operation_on(call, key, what(), &bytes))));
-    }
-    if (!is_refused(call, outcomes, 0)) {
-      take_answers(outcomes, 0);
-      tell(call);
-    }
-  }
-
   bool is_of_group() const { return options_.group != 0; }
   What what() const { return is_of_group() ? What::kReadGroup : What::kEntries; }
 

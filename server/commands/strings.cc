@@ -251,9 +251,7 @@ void run_incrbyfloat(Call& call) {
 }
 
 void run_mget(Call& call) {
-  if (!call.must_wait(OpKind::kRead, 1, 1)) {
-    call.start(std::make_unique<GetMany>());
-  }
+  call.start(std::make_unique<GetMany>());
 }
 
 void run_mset(Call& call) {
@@ -261,9 +259,7 @@ void run_mset(Call& call) {
     call.error(arity_error(call.spec()));
     return;
   }
-  if (!call.must_wait(OpKind::kSet, 1, 2)) {
-    call.start(std::make_unique<SetMany>());
-  }
+  call.start(std::make_unique<SetMany>());
 }
 
 constexpr CommandSpec kStringsCommands[] = {

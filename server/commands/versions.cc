@@ -382,9 +382,7 @@ void run_dget(Call& call) {
 }
 
 void run_dmget(Call& call) {
-  if (!call.must_wait(OpKind::kRead, 1, 1)) {
-    call.start(std::make_unique<ReadMany>());
-  }
+  call.start(std::make_unique<ReadMany>());
 }
 
 /// A write of one field's versions. `bytes` keeps it until it is asked.

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/transaction.h"
+#include "replication/types/fingerprint.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 #include "server/commands/stages.h"
@@ -18,7 +18,8 @@ class Watch final : public Stages {
     std::vector<Operation> reads;
     for (size_t i = 1; i < args().size(); ++i) {
       reads.push_back(operation(call, OpKind::kRead, i));
-      reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kTakesSnapshot;
+      reads.back().flags =
+          op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
     }
     ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {

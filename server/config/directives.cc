@@ -286,7 +286,7 @@ constexpr Directive kDirectives[] = {
      set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
     {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
      "With a dozen busy clients or more, a worker waits up to so long while their requests keep coming, "
-     "so that these share messages and syncs. 0: never, nor do scripts wait for each other.",
+     "so that these share messages and syncs. 0: never.",
      set_number<&Config::batch_delay_us, 0, 10'000>, print_number<&Config::batch_delay_us>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
      "How long a request waits for its quorum.",
@@ -381,8 +381,7 @@ constexpr Directive kDirectives[] = {
     {"acllog-max-len", "NUMBER", "128", kRuntime, kOnce, "Refusals that ACL LOG keeps.",
      set_number<&Config::acllog_max_len, 0, 1'000'000>, print_number<&Config::acllog_max_len>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
-     "From when on SCRIPT KILL and FUNCTION KILL end a script, and commands on keys of its partition answer BUSY at "
-     "its node.",
+     "From when on SCRIPT KILL and FUNCTION KILL end a script, and atomic commands on its partition answer BUSY.",
      set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>},
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
      set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>,

@@ -200,7 +200,7 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "exec_not_isolated", sessions.exec_not_isolated);
   line(out, "scripts_not_isolated", sessions.scripts_not_isolated);
-  line(out, "scripts_in_waves", sessions.scripts_in_waves);
+  line(out, "commands_not_isolated", sessions.commands_not_isolated);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
   line(out, "pubsub_channels", figures.sum.listened_count(ListenKind::kChannel));
@@ -229,10 +229,12 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "coordinated_reads", shard.coordinated_reads);
   line(out, "coordinated_writes", shard.coordinated_writes);
   line(out, "passed_on_requests", shard.passed_on_requests);
-  line(out, "key_loans", shard.key_loans);
-  line(out, "key_loans_failed", shard.key_loans_failed);
-  line(out, "one_trip_writes", shard.one_trip_writes);
-  line(out, "one_trip_writes_declined", shard.one_trip_writes_declined);
+  line(out, "led_partitions", shard.led_partitions);
+  line(out, "leader_elections", shard.leader_elections);
+  line(out, "leader_requests", shard.leader_requests);
+  line(out, "leader_entries", shard.leader_entries);
+  line(out, "leader_retries", shard.leader_retries);
+  line(out, "leaderless_requests", shard.leaderless_requests);
   line(out, "catch_ups", shard.catch_ups);
   line(out, "catch_up_bytes", shard.catch_up_bytes);
   line(out, "read_repairs", shard.read_repairs);
@@ -248,9 +250,6 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "hints_refused", shard.hints_refused);
   line(out, "fallback_coordinated", shard.fallback_coordinated);
   line(out, "restamped_writes", shard.restamped_writes);
-  line(out, "recomputed_modifications", shard.recomputed_modifications);
-  line(out, "transactions_recovered", shard.transactions_recovered);
-  line(out, "transactions_given_up", shard.transactions_given_up);
   line(out, "whole_copies", figures.sum.whole_copies);
   line(out, "filling_copies", figures.sum.filling_copies);
 }

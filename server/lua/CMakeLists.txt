@@ -7,7 +7,7 @@ find_package(boost_context REQUIRED CONFIG)
 # Lua as Redis's scripts know it; knows neither sessions nor commands.
 kindred_room(kindred_lua
   CATCHING fiber.cc
-  WARM cmsgpack.cc engine.cc json.cc matcher.cc patterns.cc random.cc redis_library.cc runner.cc script.cc
+  WARM call_site.cc cmsgpack.cc engine.cc json.cc matcher.cc patterns.cc random.cc redis_library.cc runner.cc script.cc
        script_store.cc stack.cc struct.cc values.cc
   COLD library.cc library_bytes.cc library_store.cc register_function.cc runner_libraries.cc sandbox.cc
        script_bytes.cc

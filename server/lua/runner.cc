@@ -1,5 +1,6 @@
 #include "server/lua/runner.h"
 
+#include <charconv>
 #include <chrono>
 #include <cmath>
 #include <cstdio>
@@ -23,6 +24,18 @@ constexpr int kInstructionsPerLook = 250;  // each may be a call that takes long
 uint64_t now_ns() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(now).count());
+}
+
+/// Formats like "%.17g" and returns the length. Most arguments are integers, which have a faster
+/// path.
+size_t format_argument(double number, std::span<char> text) {
+  if (std::fabs(number) < 1e17 && number == std::trunc(number) &&
+      (number != 0 || !std::signbit(number))) {
+    return static_cast<size_t>(
+        std::to_chars(text.data(), text.data() + text.size(), static_cast<int64_t>(number)).ptr -
+        text.data());
+  }
+  return static_cast<size_t>(std::snprintf(text.data(), text.size(), "%.17g", number));
 }
 
 void look_at_time(lua_State* lua, lua_Debug*) {
@@ -192,7 +205,15 @@ void ScriptRunner::end_if_aborted(lua_State* lua) {
   }
 }
 
+int ScriptRunner::call_line() const {
+  lua_Debug frame;
+  const bool is_known =
+      lua_getstack(caller_, 1, &frame) != 0 && lua_getinfo(caller_, "Sl", &frame) != 0;
+  return is_known && std::string_view(frame.source).starts_with("@user_") ? frame.currentline : -1;
+}
+
 bool ScriptRunner::take_arguments(lua_State* lua) {
+  caller_ = lua;
   const int count = lua_gettop(lua);
   arguments_.clear();
   if (count == 0) {
@@ -203,8 +224,7 @@ bool ScriptRunner::take_arguments(lua_State* lua) {
     if (lua_type(lua, i) == LUA_TNUMBER) {
       // Lua's own text of a number has fewer digits.
       char text[40];
-      const int size = std::snprintf(text, sizeof(text), "%.17g", lua_tonumber(lua, i));
-      lua_pushlstring(lua, text, static_cast<size_t>(size));
+      lua_pushlstring(lua, text, format_argument(lua_tonumber(lua, i), text));
       lua_replace(lua, i);
     }
     size_t size = 0;

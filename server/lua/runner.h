@@ -59,6 +59,8 @@ class ScriptRunner {
 
   /// Good until the next resume().
   std::span<const std::string_view> arguments() const { return arguments_; }
+  /// The source line of that call, or -1 if it was not made by the script's own Lua code.
+  int call_line() const;
   /// Whether others should have their turn, though the script asks for something else.
   bool is_turn_over() const;
   /// They have had it. resume() does so after kTurn.
@@ -140,6 +142,7 @@ class ScriptRunner {
   bool is_closing_ = false;
   uint64_t turn_ends_ns_ = 0;
   std::vector<std::string_view> arguments_;
+  lua_State* caller_ = nullptr;  // the thread whose stack holds them
   std::string answer_;
   bool is_refused_ = false;
   bool is_allowed_ = false;

@@ -78,9 +78,6 @@ void ChangeFeed::refresh_wanted() {
 }
 
 void ChangeFeed::report(Peer& peer, Changes changes, Now now) {
-  if (!peer.member.takes_news) {
-    return;
-  }
   ChangeReport told{run_, ++peer.sent, own_, peer.interest, std::move(changes)};
   for (const auto& [id, other] : peers_) {
     if (peer.interest.tracks && other.member.is_up) {

@@ -117,9 +117,11 @@ bool has_its_words(const Question& question) {
       return question.words.size() == 2;
     case Question::Kind::kReceivers:
     case Question::Kind::kChannels:
+    case Question::Kind::kScriptRuns:
+    case Question::Kind::kScriptVerdict:
       return question.words.size() == 1;
     default:
-      return question.kind <= Question::Kind::kRelease;
+      return question.kind <= Question::Kind::kScriptVerdict;
   }
 }
 

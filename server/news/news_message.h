@@ -16,7 +16,6 @@ namespace kindred {
 struct NewsPeer {
   NodeId id = 0;
   bool is_up = false;
-  bool takes_news = false;  // not of the version before
   friend bool operator==(const NewsPeer&, const NewsPeer&) = default;
 };
 

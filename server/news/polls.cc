@@ -21,7 +21,7 @@ void Polls::ask(Question question, Scope scope, uint64_t deadline_ms, Done done)
       !peers_.empty() && (scope == Scope::kCluster || question.kind == Question::Kind::kPublish);
   const std::string message = goes_out ? encode_news(PollAsk{id, question}) : std::string();
   for (const NewsPeer& peer : peers_) {
-    const bool is_asked = goes_out && peer.is_up && peer.takes_news;
+    const bool is_asked = goes_out && peer.is_up;
     if (is_asked) {
       question.large_message.size() == 0
           ? ports_.send_news(peer.id, message)

@@ -13,16 +13,18 @@ namespace kindred {
 /// What every worker of every node in reach is asked (Polls).
 struct Question {
   enum class Kind : uint8_t {
-    kNothing,    // answered once all that was sent before is taken in. With a script's digest:
-                 // how many lack it
-    kPublish,    // channel, message: tells the listeners; how many
-    kReceivers,  // channel: how many would be told
-    kChannels,   // pattern: listeners by channel
-    kListeners,  // channels: the same of these
-    kPatterns,   // listeners by pattern
-    kState,      // how many workers are in each `worker_state`, by the epoch `number`
-    kClaim,      // of ScriptClaims, with the ticket `number`
-    kRelease,    // the same
+    kNothing,        // answered once all that was sent before is taken in. With a script's digest:
+                     // how many lack it
+    kPublish,        // channel, message: tells the listeners; how many
+    kReceivers,      // channel: how many would be told
+    kChannels,       // pattern: listeners by channel
+    kListeners,      // channels: the same of these
+    kPatterns,       // listeners by pattern
+    kState,          // how many workers are in each `worker_state`, by the epoch `number`
+    kKillScripts,    // kills busy scripts, or functions if `number` is 1; counts each `kill_result`
+    kBusyFunctions,  // the running time in milliseconds, by the function's description
+    kScriptRuns,     // milliseconds: a leader has run a script of the request `number` for so long
+    kScriptVerdict,  // reason: why that script should be aborted; empty if it should continue
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;
@@ -30,6 +32,8 @@ struct Question {
   uint64_t number = 0;
   Value large_message = {};  // of kPublish, in place of its last word, which is empty then; owned
 
+  bool is_about_scripts() const { return kind >= Kind::kKillScripts; }
+  bool is_announcement() const { return kind >= Kind::kScriptRuns; }
   std::string_view message() const {
     return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());
   }
@@ -41,6 +45,13 @@ struct Question {
   }
   friend bool operator==(const Question&, const Question&) = default;
 };
+
+namespace kill_result {
+inline constexpr const char* kKilled = "killed";
+inline constexpr const char* kUnkillable = "unkillable";
+inline constexpr const char* kOtherKind =
+    "other";  // a script instead of a function, or the reverse
+}  // namespace kill_result
 
 namespace worker_state {
 inline constexpr const char* kBehind = "behind";

@@ -129,7 +129,7 @@ class PeerLinks::Incoming final : public TcpHandler {
       }
     }
     if (status == FrameStatus::kError) {
-      reject_for(reader_.error());
+      reject_for(reader_.error(), reader_.error_text());
       return false;
     }
     return true;
@@ -142,7 +142,7 @@ class PeerLinks::Incoming final : public TcpHandler {
     }
     const FrameStatus status = large_.add(part);
     if (status == FrameStatus::kError) {
-      reject_for(large_.error());
+      reject_for(large_.error(), name_of(large_.error()));
       return false;
     }
     owner_.events_.frame_moves(large_.id());
@@ -189,14 +189,14 @@ class PeerLinks::Incoming final : public TcpHandler {
     return true;
   }
 
-  void reject_for(FrameError error) {
+  void reject_for(FrameError error, std::string_view why) {
     if (error == FrameError::kBadTag) {
       ++owner_.metrics_.unproven_links;
     }
     if (error == FrameError::kBadChecksum || error == FrameError::kBadHeader) {
       ++owner_.metrics_.checksum_failures;
     }
-    reject(name_of(error));
+    reject(why);
   }
 
   bool ask_for_proof() {
@@ -253,8 +253,7 @@ class PeerLinks::Incoming final : public TcpHandler {
   }
 
   void forget() {
-    if (KeptParts parts = large_.interrupt();
-        parts.frame != nullptr && (from_.capabilities & capability::kResumes) != 0) {
+    if (KeptParts parts = large_.interrupt(); parts.frame != nullptr) {
       owner_.kept_[from_.peer_address] = {std::move(parts), Loop::mono_us()};
     }
     owner_.incoming_.remove_if([this](const auto& link) { return link.get() == this; });

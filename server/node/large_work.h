@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/core/op_table.h"
 #include "replication/ports/messages.h"
 
 namespace kindred {
@@ -39,9 +40,14 @@ class LargeWork {
     return bytes;
   }
 
-  bool any_below(NodeId waits, size_t bytes) const {
-    return std::ranges::any_of(
-        works_, [&](const Work& work) { return work.waits == waits && work.bytes < bytes; });
+  /// Whether the node waits for a record below this size, or for one that holds up a partition's
+  /// log.
+  bool any_urgent(NodeId waits, size_t bytes) const {
+    return std::ranges::any_of(works_, [&](const Work& work) {
+      const IdKind kind = TableId::kind_of(work.id);
+      return work.waits == waits &&
+             (work.bytes < bytes || kind == IdKind::kLog || kind == IdKind::kLogApply);
+    });
   }
   /// Forgets those that have taken too long.
   void expire(uint64_t now_us) {

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "server/node/peer_messages.h"
 #include "server/node/random_number.h"
 
 namespace kindred {
@@ -50,17 +49,15 @@ void NewsDesk::poll(Question question, Polls::Done done) {
 }
 
 void NewsDesk::poll(Asker asker, Question question) {
-  if (question.kind == Question::Kind::kClaim || question.kind == Question::Kind::kRelease) {
+  if (question.is_announcement()) {
     return poll(std::move(question), [](const Tally&, bool) {});
   }
   // CLIENT TRACKING asks for nothing, without words: it waits until all know that this node tracks.
-  const bool awaits_all = question.kind == Question::Kind::kNothing;
-  const bool begins_tracking = awaits_all && question.words.empty();
+  const bool awaits_all = question.kind == Question::Kind::kNothing || question.is_about_scripts();
+  const bool begins_tracking = question.kind == Question::Kind::kNothing && question.words.empty();
   if (begins_tracking) {
     tracked_us_ = Loop::mono_us();
     feed_.set_tracks(true, now());
-  } else if (question.kind == Question::Kind::kPublish) {
-    tell_older_peers(question);
   }
   ask(std::move(question), awaits_all ? Polls::Scope::kCluster : scope_,
       [this, asker, begins_tracking](const Tally& tally, bool /*all_answered*/) {
@@ -74,16 +71,6 @@ void NewsDesk::poll(Asker asker, Question question) {
       });
 }
 
-/// Their listeners are not counted.
-void NewsDesk::tell_older_peers(const Question& publish) {
-  for (const NewsPeer& peer : peers_) {
-    if (peer.is_up && !peer.takes_news) {
-      outlets_.send(peer.id, encode_publication(
-                                 {publish.of_shard_channels, publish.words[0], publish.message()}));
-    }
-  }
-}
-
 void NewsDesk::tell_changes(Changes changes) {
   feed_.tell(changes, now());
   post_changes(std::move(changes), /*with_keys=*/false);
@@ -91,13 +78,6 @@ void NewsDesk::tell_changes(Changes changes) {
 }
 
 bool NewsDesk::receive(NodeId from, std::string_view payload) {
-  if (Publication plain; decode_publication(payload, &plain)) {
-    ask_workers({Question::Kind::kPublish,
-                 plain.to_shard_channel,
-                 {std::string(plain.channel), std::string(plain.message)}},
-                [](const Tally&) {});
-    return true;
-  }
   std::optional<NewsMessage> message = decode_news(payload);
   if (!message) {
     return false;

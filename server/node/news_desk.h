@@ -43,7 +43,6 @@ class NewsDesk final : private PollPorts, private ChangeFeedPorts {
  private:
   Now now() { return workers_.front()->refresh_now(); }
   void ask(Question question, Polls::Scope scope, Polls::Done done);
-  void tell_older_peers(const Question& publish);
   void post_changes(Changes changes, bool with_keys);
   void tick();
   void keep_ticking();

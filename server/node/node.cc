@@ -82,7 +82,6 @@ void Node::make_workers() {
     Worker::Setup setup;
     setup.index = i;
     setup.worker_count = worker_count_;
-    setup.has_run_before = has_run_before_;
     setup.config = config_;
     setup.users = users_;
     setup.resolvers = &resolvers_;

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -217,13 +218,12 @@ class Node final : public NodeControl,
   void load_scripts();
   void save_scripts();
   std::string scripts_file() const;
-  bool peer_can(NodeId peer, uint64_t wanted) const;
   void tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms);
   void tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known);
-  void tell_missed_scripts(NodeId peer, const Address& to);
+  void tell_missed_scripts(NodeId peer);
   void compare_scripts(NodeId peer);
   void ask_scripts(const LinkHello& peer);
-  void hear_script(std::string_view body, std::optional<uint64_t> stamp_ms);
+  void hear_script(std::string_view body, uint64_t stamp_ms);
   void hear_script_flush(uint64_t flushed_ms);
   /// False where the message is of something else.
   bool answer_scripts(const LinkHello& from, const ControlMessage& message);
@@ -303,7 +303,6 @@ class Node final : public NodeControl,
   [[nodiscard]] bool large_frame_arrived(const LinkHello& from, const Frame& frame,
                                          const boost::intrusive_ptr<ByteBlock>& assembled) override;
   void keep_early(const LinkHello& from, const Frame& frame);
-  void tell_skills(NodeId peer, PeerSkills skills);
   void take_early();
   void frame_rejected(const std::string& from, std::string_view why) override;
   void between_pieces(const plugins::Progress& progress);
@@ -335,7 +334,6 @@ class Node final : public NodeControl,
   NodeRecord loaded_record_;
   std::vector<std::unique_ptr<plugins::Engine>> engines_;  // one, or one a worker
   plugins::Capabilities engine_capabilities_;
-  bool has_run_before_ = false;            // in this directory
   std::optional<HeldWrites> held_writes_;  // where the disk took no writes as this run began
   bool has_written_ = true;  // false until the engine first took a write in such a run
   NodeShared shared_;
@@ -357,9 +355,9 @@ class Node final : public NodeControl,
 
   bool is_drained_ = false;  // RING DRAIN
   uint64_t yielding_told_us_ = 0;
-  static constexpr size_t kPeersKnownMax = 4096;        // of those that no document lists
-  std::map<NodeId, uint64_t> capabilities_;             // of peers, as they said hello
-  std::map<NodeId, uint64_t> yielding_until_us_;        // drained peers, as long as they say so
+  static constexpr size_t kPeersKnownMax = 4096;  // of those that no document lists
+  std::set<NodeId> known_peers_;                  // that have sent a frame since this node started
+  std::map<NodeId, uint64_t> yielding_until_us_;  // drained peers, as long as they say so
   std::vector<std::pair<Address, bool>> link_changes_;  // told to membership between its steps
   std::map<NodeId, Address> peer_addresses_;
   struct EarlyFrame {

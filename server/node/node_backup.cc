@@ -37,9 +37,7 @@ void Node::backup(Asker asker, const BackupRequest& request) {
       continue;
     }
     question.missing.push_back(member.id);
-    const auto known = capabilities_.find(member.id);
-    const bool takes = known != capabilities_.end() && (known->second & capability::kBackups) != 0;
-    if (takes && is_in_reach(member.id)) {
+    if (is_in_reach(member.id)) {
       send_frame(member.id, frame);
     } else {
       unable.push_back(member.id);
@@ -49,7 +47,7 @@ void Node::backup(Asker asker, const BackupRequest& request) {
     add_backup(id, self_, error, backup_place_of(*directory_, name));
   });
   for (const NodeId member : unable) {
-    add_backup(id, member, is_in_reach(member) ? "its version knows no backups" : "it is down", "");
+    add_backup(id, member, "it is down", "");
   }
 }
 

@@ -91,11 +91,8 @@ void Node::save_libraries(std::function<void(const std::string& error)> done) {
 void Node::tell_libraries(Asker asker, const LibraryNews& news) {
   const std::vector<std::string> frames = frames_of(origin(), news);
   for (const MemberStatus& status : shared_.member_statuses()) {
-    const auto known = capabilities_.find(status.id);
-    const bool takes =
-        known != capabilities_.end() && (known->second & capability::kFunctions) != 0;
     for (const std::string& frame : frames) {
-      if (status.id != self_ && status.up && takes) {
+      if (status.id != self_ && status.up) {
         send_frame(status.id, frame);
       }
     }
@@ -116,9 +113,7 @@ void Node::compare_libraries() {
   libraries_compared_us_ = now_us;
   std::vector<NodeId> able;
   for (const MemberStatus& status : shared_.member_statuses()) {
-    const auto known = capabilities_.find(status.id);
-    if (status.id != self_ && status.up && known != capabilities_.end() &&
-        (known->second & capability::kFunctions) != 0) {
+    if (status.id != self_ && status.up) {
       able.push_back(status.id);
     }
   }

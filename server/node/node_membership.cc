@@ -164,8 +164,7 @@ void Node::want_document(NodeId holder) {
 
 void Node::say_hello() {
   links_->set_hello({membership_->self(),
-                     announced(config_->announce_peer_port, config_->effective_peer_port()),
-                     kCapabilities});
+                     announced(config_->announce_peer_port, config_->effective_peer_port())});
 }
 
 bool Node::all_copies_whole() const {
@@ -292,7 +291,7 @@ void Node::alive_changed(NodeId member, bool is_up) {
       !is_up && address != peer_addresses_.end()) {
     links_->drop_large(address->second);
   } else if (address != peer_addresses_.end()) {
-    tell_missed_scripts(member, address->second);
+    tell_missed_scripts(member);
   }
   for (const auto& worker : workers_) {
     if (worker->index() == 0) {
@@ -386,43 +385,10 @@ void Node::take_early() {
   }
 }
 
-void Node::tell_skills(NodeId peer, PeerSkills skills) {
-  for (const auto& worker : workers_) {
-    if (worker->index() == 0) {
-      worker->set_skills(peer, skills);
-    } else {
-      worker->post_errand([&target = *worker, peer, skills] { target.set_skills(peer, skills); });
-    }
-  }
-}
-
 bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
-  if (capabilities_.size() < kPeersKnownMax || capabilities_.contains(from.node)) {
-    uint64_t& known = capabilities_[from.node];
-    const bool is_news = known != from.capabilities || known == 0;
-    known = from.capabilities;
-    if (is_news) {
-      tell_skills(from.node, {.looks = (known & capability::kLooks) != 0,
-                              .collections = (known & capability::kCollections) != 0,
-                              .lists = (known & capability::kLists) != 0,
-                              .streams = (known & capability::kStreams) != 0,
-                              .waits = (known & capability::kWaits) != 0,
-                              .hyperloglogs = (known & capability::kHyperLogLogs) != 0,
-                              .changes = (known & capability::kChanges) != 0,
-                              .proposals = (known & capability::kProposals) != 0,
-                              .ceilings = (known & capability::kCeilings) != 0,
-                              .many_keys = (known & capability::kManyKeys) != 0,
-                              .loans = (known & capability::kLoans) != 0,
-                              .most_keys = (known & capability::kMostKeys) != 0,
-                              .differences = (known & capability::kDifferences) != 0,
-                              .offers = (known & capability::kOffers) != 0});
-      if ((known & capability::kScripts) != 0) {
-        ask_scripts(from);
-      }
-      if ((known & capability::kFunctions) != 0) {
-        tell_digest(from.peer_address);
-      }
-    }
+  if (known_peers_.size() < kPeersKnownMax && known_peers_.insert(from.node).second) {
+    ask_scripts(from);
+    tell_digest(from.peer_address);
   }
   const bool is_data = frame.header.kind == FrameKind::kData;
   if (is_data && (document_ == nullptr || installs_missing_ > 0)) {

@@ -36,15 +36,9 @@ void Node::open_news() {
 
 void Node::refresh_news_peers() {
   std::vector<NewsPeer> peers;
-  bool any_older = false;
   for (const MemberView& member : membership_->others()) {
-    const auto known = capabilities_.find(member.id);
-    const bool takes_news =
-        known != capabilities_.end() && (known->second & capability::kNews) != 0;
-    any_older = any_older || (known != capabilities_.end() && !takes_news);
-    peers.push_back({member.id, member.is_up, takes_news});
+    peers.push_back({member.id, member.is_up});
   }
-  shared_.has_older_members.store(any_older, std::memory_order_relaxed);
   news_->set_peers(std::move(peers));
 }
 

@@ -27,14 +27,11 @@ uint8_t receiver_of(const Message& message, const WorkerOf& worker_of) {
           return worker_of(content.key.partition);
         } else if constexpr (std::is_same_v<Content, PassOn>) {
           return worker_of(content.operation->key.partition);
-        } else if constexpr (std::is_same_v<Content, Look>) {
-          return worker_of(content.keys.front().key.partition);
-        } else if constexpr (std::is_base_of_v<LookedWrite, Content>) {
-          return worker_of(content.entries.front().key.partition);
         } else if constexpr (std::is_same_v<Content, FetchRange> ||
                              std::is_same_v<Content, TreeFetch> ||
                              std::is_same_v<Content, KeyDigestsFetch> ||
-                             std::is_same_v<Content, RoundCall> || std::is_same_v<Content, Votes>) {
+                             std::is_same_v<Content, RoundCall> ||
+                             std::is_same_v<Content, LeaderMessage>) {
           return worker_of(content.partition);
         } else {
           return TableId::shard_of(content.id);
@@ -60,12 +57,7 @@ void Node::send_large(NodeId to, LargeFrame frame) {
 }
 
 void Node::tell_still_at_it(NodeId waits, MessageId id) {
-  const auto known = capabilities_.find(waits);
-  if (known != capabilities_.end() && (known->second & capability::kLarge) != 0) {
-    std::string frame;
-    encode_frame(FrameKind::kControl, origin(), encode_control(StillAtIt{id}), &frame);
-    send_frame(waits, frame);
-  }
+  send_frame(waits, control_frame(origin(), StillAtIt{id}));
 }
 
 // Any node may wait for the key: one that coordinates, or has passed a request on.
@@ -130,6 +122,7 @@ bool Node::large_frame_arrived(const LinkHello& from, const Frame& frame,
       return frame_arrived(from, frame);
     }
     receiver = receiver_of(*message, [this](uint16_t partition) { return worker_of(partition); });
+    router_->release();
   }
   if (receiver == 0) {
     workers_.front()->receive_large(from.node, frame, assembled);

@@ -66,11 +66,6 @@ void Node::save_scripts() {
   });
 }
 
-bool Node::peer_can(NodeId peer, uint64_t wanted) const {
-  const auto known = capabilities_.find(peer);
-  return peer != self_ && known != capabilities_.end() && (known->second & wanted) != 0;
-}
-
 void Node::keep_script(const Script& script) {
   const uint64_t stamp_ms = scripts_->stamp_of(script.sha);
   if (stamp_ms == 0) {
@@ -95,16 +90,14 @@ void Node::tell_script_flush() {
 }
 
 void Node::tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms) {
-  if (!peer_can(peer, capability::kScripts)) {
+  if (peer == self_) {
     return;
   }
   if (script.body.size() > kPartBytes) {
     uint64_t& until_us = scripts_travel_until_us_[peer];
     until_us = std::max(until_us, Loop::mono_us()) + script.body.size() / kScriptBytesPerUs;
   }
-  links_->send(to, peer_can(peer, capability::kScriptStamps)
-                       ? control_frame(origin(), ScriptTold{stamp_ms, script.body})
-                       : control_frame(origin(), KeepScript{script.body}));
+  links_->send(to, control_frame(origin(), ScriptTold{stamp_ms, script.body}));
 }
 
 /// Those that it lacks, and has room for.
@@ -124,26 +117,19 @@ void Node::tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& know
 }
 
 void Node::compare_scripts(NodeId peer) {
-  if (peer_can(peer, capability::kScriptStamps)) {
+  if (peer != self_) {
     send_frame(peer,
                control_frame(origin(), ScriptsDigest{scripts_->flushed_ms(), scripts_->digest()}));
   }
 }
 
 /// Of a member that was taken for down.
-void Node::tell_missed_scripts(NodeId peer, const Address& to) {
+void Node::tell_missed_scripts(NodeId peer) {
   scripts_travel_until_us_.erase(peer);
-  if (peer_can(peer, capability::kScriptStamps)) {
-    compare_scripts(peer);
-  } else {
-    tell_scripts(peer, to, {});
-  }
+  compare_scripts(peer);
 }
 
 void Node::ask_scripts(const LinkHello& peer) {
-  if (!peer_can(peer.node, capability::kScriptStamps)) {
-    return links_->send(peer.peer_address, control_frame(origin(), AskScripts{}));
-  }
   const ScriptStore::Kept kept = scripts_->kept();
   ScriptsKnown known{kept.flushed_ms, scripts_->room_bytes(), {}};
   for (const ScriptStore::Stamped& one : kept.scripts) {
@@ -152,13 +138,11 @@ void Node::ask_scripts(const LinkHello& peer) {
   links_->send(peer.peer_address, control_frame(origin(), std::move(known)));
 }
 
-/// One that an earlier version tells has no stamp, and counts as loaded right after the last flush.
-void Node::hear_script(std::string_view body, std::optional<uint64_t> stamp_ms) {
+void Node::hear_script(std::string_view body, uint64_t stamp_ms) {
   std::string flaw;
   const ScriptStore::Known script = make_script(body, &flaw);
-  const uint64_t told_ms = stamp_ms.value_or(scripts_->flushed_ms() + 1);
-  if (script != nullptr && told_ms > scripts_->stamp_of(script->sha) &&
-      scripts_->hear({script, told_ms})) {
+  if (script != nullptr && stamp_ms > scripts_->stamp_of(script->sha) &&
+      scripts_->hear({script, stamp_ms})) {
     save_scripts();
   }
 }
@@ -185,10 +169,6 @@ bool Node::answer_scripts(const LinkHello& from, const ControlMessage& message) 
     }
   } else if (const auto* told = std::get_if<ScriptTold>(&message)) {
     hear_script(told->body, told->stamp_ms);
-  } else if (const auto* plain = std::get_if<KeepScript>(&message)) {
-    hear_script(plain->body, std::nullopt);
-  } else if (std::holds_alternative<AskScripts>(message)) {
-    tell_missed_scripts(from.node, from.peer_address);
   } else {
     return false;
   }

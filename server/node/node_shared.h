@@ -39,7 +39,6 @@ struct NodeShared {
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()
-  std::atomic<bool> has_older_members{false};
   Transfers transfers;
   LargePace large_pace;
 

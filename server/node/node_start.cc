@@ -11,6 +11,7 @@
 #include "plugins/api/errno_status.h"
 #include "protocol/membership/node_record_codec.h"
 #include "protocol/record/key.h"
+#include "replication/atomic/progress_ids.h"
 #include "server/lua/library_bytes.h"
 #include "server/node/backup_files.h"
 #include "server/node/boot.h"
@@ -50,6 +51,9 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 // On a storage thread, which gives way to the workers here.
 void Node::between_pieces(const plugins::Progress& progress) {
   key_moves(hash_in_stored_key(progress.key));
+  if (progress.value_bytes >= LargePace::kValueBytesMin) {
+    key_moves(kVeryLargeProgressId);
+  }
   uint64_t pause_ms = 0;
   if (!progress.is_awaited && progress.value_bytes >= LargePace::kValueBytesMin) {
     pause_ms = progress.written_bytes == 0
@@ -80,7 +84,6 @@ std::string Node::open_engines() {
   loaded_record_ = std::move(files.record);
   BootSituation situation;
   situation.has_record = files.boot.has_value();
-  has_run_before_ = situation.has_record;
   situation.before = files.boot.value_or(BootRecord{});
   situation.machine_boot_id = machine_boot_id();
   situation.engine = config_->storage_engine;

@@ -9,6 +9,8 @@
 #include <utility>
 
 #include "protocol/peer/frame_reader.h"
+#include "replication/atomic/progress_ids.h"
+#include "replication/core/op_table.h"
 #include "server/node/large_pace.h"
 #include "server/node/part_queue.h"
 #include "server/node/peer_links.h"
@@ -100,7 +102,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
       }
     }
     if (status == FrameStatus::kError) {
-      fail_unproven(name_of(reader_->error()));
+      fail_unproven(reader_->error_text());
     }
   }
 
@@ -238,12 +240,17 @@ class PeerLinks::Outgoing final : public TcpHandler {
   }
 
   /// Frames go in their order, so very large ones give way only while no smaller one waits.
+  /// Log entries never do, because their partition's other requests wait for them.
   void append_part() {
     bool may_pause = true;
     for (const LargeFrame& frame : large_.frames()) {
       owner_.events_.frame_moves(frame.id);
       owner_.events_.key_moves(frame.key_hash);
-      may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin;
+      if (frame.size() >= LargePace::kValueBytesMin) {
+        owner_.events_.key_moves(kVeryLargeProgressId);
+      }
+      may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin &&
+                  TableId::kind_of(frame.id) != IdKind::kLog;
     }
     size_t bytes = kPartBytes / LargePace::kSummedPerMoved;
     if (large_.is_ready()) {

@@ -7,7 +7,6 @@ namespace kindred {
 
 namespace {
 
-constexpr uint8_t kHelloVersion = 1;
 constexpr size_t kHostBytesMax = 255;
 
 constexpr size_t kActorsMax = 1024;  // more than a context holds
@@ -21,8 +20,6 @@ enum class ControlKind : uint8_t {
   kMakeBackup = 6,
   kBackupReply = 7,
   kStillAtIt = 8,
-  kKeepScript = 9,
-  kAskScripts = 10,
   kLibrariesDigest = 11,
   kLibrariesKnown = 12,
   kLibrariesTold = 13,
@@ -84,24 +81,18 @@ ScriptsKnown read_scripts_known(ByteReader& reader) {
 std::string encode_hello(const LinkHello& hello) {
   std::string bytes;
   ByteWriter writer(&bytes);
-  writer.u8(kHelloVersion);
   writer.u64(hello.node);
   writer.sized(hello.peer_address.host);
   writer.u16(hello.peer_address.port);
-  writer.u64(hello.capabilities);
   return bytes;
 }
 
-// A later version may say more behind what this one knows.
 bool decode_hello(std::string_view bytes, LinkHello* hello) {
   ByteReader reader(bytes);
-  const uint8_t version = reader.u8();
   hello->node = reader.u64();
   hello->peer_address.host = reader.sized();
   hello->peer_address.port = reader.u16();
-  hello->capabilities = reader.u64();
-  return reader.ok() && version >= kHelloVersion &&
-         hello->peer_address.host.size() <= kHostBytesMax;
+  return reader.complete() && hello->peer_address.host.size() <= kHostBytesMax;
 }
 
 std::string encode_control(const ControlMessage& message) {
@@ -114,9 +105,7 @@ std::string encode_control(const ControlMessage& message) {
     for (const uint16_t partition : count->partitions) {
       writer.u16(partition);
     }
-    if (count->database != 0) {
-      writer.u8(count->database);
-    }
+    writer.u8(count->database);
   } else if (const auto* reply = std::get_if<CountKeysReply>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
     writer.u64(reply->id);
@@ -137,11 +126,6 @@ std::string encode_control(const ControlMessage& message) {
   } else if (const auto* work = std::get_if<StillAtIt>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kStillAtIt));
     writer.u64(work->id);
-  } else if (const auto* script = std::get_if<KeepScript>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kKeepScript));
-    writer.sized(script->body);
-  } else if (std::holds_alternative<AskScripts>(message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kAskScripts));
   } else if (const auto* own = std::get_if<LibrariesDigest>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesDigest));
     writer.u64(own->digest);
@@ -177,10 +161,9 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       for (size_t i = 0; i < size; ++i) {
         count.partitions.push_back(reader.u16());
       }
-      const bool has_database = reader.remaining() != 0;
-      const DatabaseId database = count.database = has_database ? reader.u8() : 0;
+      const DatabaseId database = count.database = reader.u8();
       *message = std::move(count);
-      return reader.complete() && has_database == (database != 0) && database < kDatabases;
+      return reader.complete() && database < kDatabases;
     }
     case ControlKind::kCountKeysReply: {
       CountKeysReply reply;
@@ -211,12 +194,6 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     }
     case ControlKind::kStillAtIt:
       *message = StillAtIt{reader.u64()};
-      return reader.complete();
-    case ControlKind::kKeepScript:
-      *message = KeepScript{std::string(reader.sized())};
-      return reader.complete();
-    case ControlKind::kAskScripts:
-      *message = AskScripts{};
       return reader.complete();
     case ControlKind::kScriptsDigest:
       *message = ScriptsDigest{reader.u64(), reader.u64()};
@@ -250,23 +227,6 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     }
   }
   return false;
-}
-
-std::string encode_publication(const Publication& publication) {
-  std::string bytes;
-  ByteWriter writer(&bytes);
-  writer.boolean(publication.to_shard_channel);
-  writer.sized(publication.channel);
-  writer.raw(publication.message);
-  return bytes;
-}
-
-bool decode_publication(std::string_view bytes, Publication* publication) {
-  ByteReader reader(bytes);
-  publication->to_shard_channel = reader.boolean();
-  publication->channel = reader.sized();
-  publication->message = reader.rest();
-  return reader.complete();
 }
 
 }  // namespace kindred

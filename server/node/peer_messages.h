@@ -10,49 +10,13 @@
 #include "replication/causal/dot.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
-#include "server/session/channels.h"
 
 namespace kindred {
-
-/// Bits of LinkHello::capabilities.
-namespace capability {
-inline constexpr uint64_t kPubsub = 1;          // takes frames of kind kPublication
-inline constexpr uint64_t kBackups = 2;         // takes MakeBackup
-inline constexpr uint64_t kLarge = 4;           // takes StillAtIt
-inline constexpr uint64_t kLooks = 8;           // takes Look and LookedWrite
-inline constexpr uint64_t kCollections = 16;    // takes requests on hashes and sets
-inline constexpr uint64_t kLists = 32;          // and on lists
-inline constexpr uint64_t kStreams = 64;        // and on streams
-inline constexpr uint64_t kHyperLogLogs = 128;  // and on HyperLogLogs, and kGeoSearch
-inline constexpr uint64_t kWaits = 256;         // takes Await and Wake
-inline constexpr uint64_t kScripts = 512;       // takes KeepScript and AskScripts
-inline constexpr uint64_t kFunctions = 1024;    // takes LibrariesDigest and its relatives
-inline constexpr uint64_t kChanges = 2048;      // takes LookedWrite::follows
-inline constexpr uint64_t kNews = 8192;  // takes NewsMessage, and knows databases and Regrouping
-inline constexpr uint64_t kProposals = 16384;  // takes Proposal and Votes
-inline constexpr uint64_t kResumes = 32768;    // takes frames of kinds kPartsKept and kPartsSkipped
-inline constexpr uint64_t kCeilings = 65536;   // takes FetchRangeReply::ceilings
-inline constexpr uint64_t kManyKeys = 131072;  // runs transactions of more than 256 keys
-inline constexpr uint64_t kLoans = 262144;     // lends keys of which it is the first owner
-inline constexpr uint64_t kMostKeys = 524288;  // runs transactions of more than 1,024 keys
-inline constexpr uint64_t kDifferences = 1048576;   // takes DifferenceFetch
-inline constexpr uint64_t kScriptStamps = 2097152;  // takes ScriptsDigest and its relatives
-inline constexpr uint64_t kOffers = 4194304;        // takes writes that follow an earlier look
-}  // namespace capability
-/// What this program can do.
-inline constexpr uint64_t kCapabilities =
-    capability::kPubsub | capability::kBackups | capability::kLarge | capability::kLooks |
-    capability::kCollections | capability::kLists | capability::kStreams |
-    capability::kHyperLogLogs | capability::kWaits | capability::kScripts | capability::kFunctions |
-    capability::kChanges | capability::kNews | capability::kProposals | capability::kResumes |
-    capability::kCeilings | capability::kManyKeys | capability::kLoans | capability::kMostKeys |
-    capability::kDifferences | capability::kScriptStamps | capability::kOffers;
 
 /// First on each link: who dials, and where answers go.
 struct LinkHello {
   NodeId node = 0;
   Address peer_address;
-  uint64_t capabilities = 0;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 
@@ -106,16 +70,6 @@ struct BackupReply {
   friend bool operator==(const BackupReply&, const BackupReply&) = default;
 };
 
-/// "SCRIPT LOAD brought this." To and from versions without capability::kScriptStamps.
-struct KeepScript {
-  std::string body;
-  friend bool operator==(const KeepScript&, const KeepScript&) = default;
-};
-/// "Which scripts do you keep?" Each comes as a KeepScript.
-struct AskScripts {
-  friend bool operator==(const AskScripts&, const AskScripts&) = default;
-};
-
 /// "Scripts were last flushed then, and those that I keep come to this." Who keeps others answers
 /// by ScriptsKnown.
 struct ScriptsDigest {
@@ -156,8 +110,8 @@ struct LibrariesTold {
 /// Questions of one node's server to another's, apart from data and membership.
 using ControlMessage =
     std::variant<CountKeys, CountKeysReply, AskActors, ActorsReply, Yielding, MakeBackup,
-                 BackupReply, StillAtIt, KeepScript, AskScripts, LibrariesDigest, LibrariesKnown,
-                 LibrariesTold, ScriptsDigest, ScriptsKnown, ScriptTold>;
+                 BackupReply, StillAtIt, LibrariesDigest, LibrariesKnown, LibrariesTold,
+                 ScriptsDigest, ScriptsKnown, ScriptTold>;
 
 /// Payloads of frames of kind kHello and kControl. Decoding is false for anything malformed.
 std::string encode_hello(const LinkHello& hello);
@@ -166,8 +120,5 @@ std::string encode_control(const ControlMessage& message);
 [[nodiscard]] bool decode_control(std::string_view bytes, ControlMessage* message);
 /// A complete frame with the message.
 std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
-/// Of frames of kind kPublication.
-std::string encode_publication(const Publication& publication);
-[[nodiscard]] bool decode_publication(std::string_view bytes, Publication* publication);
 
 }  // namespace kindred

@@ -31,11 +31,6 @@ bool may_be_large(const Message& message) {
          !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
 }
 
-bool is_change(const Message& message) {
-  const auto* write = std::get_if<LookedWrite>(&message);
-  return write != nullptr && !write->follows.empty();
-}
-
 }  // namespace
 
 ShardDriver::ShardDriver(const ShardConfig& config, NodeId self, StateStore& store,
@@ -76,9 +71,6 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
     if (!ahead_.messages().empty()) {
       receive_ahead(from, now);
     }
-    if (is_change(*message)) {
-      has_urgent_work_ = true;
-    }
     shard_.receive(from, *message, now);
   }
   receive_ahead(from, now);
@@ -114,7 +106,6 @@ void ShardDriver::flush() {
   }
   store_.flush();
   large_key_hash_ = 0;
-  has_urgent_work_ = false;
 }
 
 void ShardDriver::finish_frame(PeerOutput& output) {
@@ -208,9 +199,6 @@ void ShardDriver::quarantine(const KeyRef& key) {
 [[gnu::noinline, gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
-  }
-  if (is_change(message)) {
-    has_urgent_work_ = true;
   }
   if (may_be_large(message)) [[unlikely]] {
     return send_large(to, message);

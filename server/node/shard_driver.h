@@ -27,6 +27,8 @@ class ShardOutlet {
   virtual void deliver_outcome(ClientToken token, Outcome&& outcome) = 0;
   virtual void deliver_page(ClientToken token, ScanPage&& page) = 0;
   virtual void deliver_wake(MessageId wait) = 0;
+  /// See ShardPorts::make_procedure().
+  virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
   /// A sealed frame of a turn's messages to `to`; the bytes hold during the call.
   virtual void deliver_frame(NodeId to, std::string_view frame) = 0;
   /// The same for a large one, which holds one message.
@@ -73,14 +75,12 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   bool deliver_storage();
   /// Sends what the steps of this turn gathered: storage batch and peer frames.
   void flush();
-  /// Whether a change of a large collection waits for flush(). All of its key's clients wait too.
-  bool has_urgent_work() const { return has_urgent_work_; }
 
   /// Whom to tell, every LargeWork::kTellUs, that large requests of theirs go on.
   LargeWork& large_work() { return large_work_; }
   /// Whether a client waits behind the very large records that are being written.
   bool is_disk_awaited() const {
-    return !waiting_scans_.empty() || large_work_.any_below(self_, LargePace::kValueBytesMin);
+    return !waiting_scans_.empty() || large_work_.any_urgent(self_, LargePace::kValueBytesMin);
   }
 
   /// Live keys of a slot in this node's copy, at most `limit`; `answer` is called later, once.
@@ -134,6 +134,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void wake(MessageId wait) override;
+  std::unique_ptr<Procedure> make_procedure(const Operation& operation) override {
+    return outlet_.make_procedure(operation);
+  }
   void reply_repair(RepairToken token, const RepairReport& report) override;
   void document_wanted(NodeId holder) override;
   void copies_changed() override;
@@ -199,7 +202,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   std::string change_;
   LargeRecords& large_records_;  // the store's
   uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
-  bool has_urgent_work_ = false;
   LargeWork large_work_;
   std::vector<StoreToken> waiting_scans_;
   uint64_t dropped_messages_ = 0;

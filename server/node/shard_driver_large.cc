@@ -5,6 +5,7 @@
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
+#include "replication/atomic/progress_ids.h"
 #include "server/node/shard_driver.h"
 
 namespace kindred {
@@ -44,6 +45,7 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
   } else {
     receive(from, *message);
   }
+  messages_.release();
   return true;
 }
 
@@ -60,7 +62,8 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
                                           size_t bytes) {
   if (status == StoreStatus::kPending) {
     outlet_.note_moved(token);
-    large_work_.begin(self_, token, bytes, outlet_.now().mono_us, key.hash);
+    large_work_.begin(self_, token, bytes, outlet_.now().mono_us,
+                      key.hint_for == kLogRecords ? log_progress_id(key.partition) : key.hash);
   }
   return status;
 }
@@ -76,21 +79,14 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
     begin(write->id, write->record.size());
   } else if (const auto* request = std::get_if<PassOn>(&message); request && request->operation) {
     begin(request->id, request->operation->value.size());
-  } else if (const auto* looked = std::get_if<LookedWrite>(&message)) {
-    begin(looked->id, message_bytes_max(message));
-  } else if (const auto* proposal = std::get_if<Proposal>(&message)) {
-    begin(proposal->id, message_bytes_max(message));
   }
 }
 
 [[gnu::noinline]] void ShardDriver::end_large_work(NodeId to, const Message& answer) {
   if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
     large_work_.end(to, ack->id);
-  } else if (const auto* reply = std::get_if<PassOnReply>(&answer);
-             reply != nullptr && reply->status != PassOnStatus::kQueued) {
+  } else if (const auto* reply = std::get_if<PassOnReply>(&answer); reply != nullptr) {
     large_work_.end(to, reply->id);
-  } else if (const auto* votes = std::get_if<Votes>(&answer); votes != nullptr) {
-    large_work_.end(to, votes->id);
   }
 }
 
@@ -109,6 +105,13 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
   LargeFrame frame = large_frame_of(message, origin_);
   frame.key_hash = frame.size() >= kToldFrameBytes ? large_key_hash_ : 0;
+  if (const auto* leader = std::get_if<LeaderMessage>(&message);
+      leader != nullptr && frame.size() > kPartBytes) {
+    outlet_.note_moved(leader->id);
+    if (frame.size() >= kToldFrameBytes) {
+      frame.key_hash = log_progress_id(partitions().first_layer(leader->partition));
+    }
+  }
   outlet_.key_moves(frame.key_hash);
   if (frame.size() <= kPartBytes) {
     // It only might have been large, and keeps its place among the small ones.

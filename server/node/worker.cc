@@ -122,6 +122,7 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
                   }),
       pause_end_(loop_, [this] { hub_.end_pause(); }),
       news_time_(loop_, [this] { on_news_time(); }),
+      deferred_writes_time_(loop_, [this] { store_->release_deferred_writes(); }),
       large_work_time_(loop_, [this] { tell_large_work(); }),
       turn_end_(loop_, [this] { end_turn(); }) {
   refresh_now();
@@ -201,7 +202,6 @@ SessionSettings Worker::session_settings() const {
   settings.workers = setup_.worker_count;
   settings.read_quorum = static_cast<uint8_t>(config_->read_quorum);
   settings.durable_quorum = static_cast<uint8_t>(config_->durable_quorum);
-  settings.siblings_max = config_->max_siblings;
   settings.write_quorum = static_cast<uint8_t>(config_->write_quorum);
   settings.slow_log_us = config_->slowlog_log_slower_than_us;
   settings.slow_log_length_max = config_->slowlog_max_len;
@@ -228,7 +228,6 @@ ShardConfig Worker::shard_config() const {
   ShardConfig config;
   config.shard_index = setup_.index;
   config.shard_count = setup_.worker_count;
-  config.has_run_before = setup_.has_run_before;
   config.quorum.read = static_cast<uint8_t>(config_->read_quorum);
   config.quorum.write = static_cast<uint8_t>(config_->write_quorum);
   config.quorum.durable = static_cast<uint8_t>(config_->durable_quorum);
@@ -257,9 +256,6 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view, CopyState fres
     ShardConfig config = shard_config();
     config.id_seed = random_number();
     driver_.emplace(config, view_->self, *store_, *setup_.resolvers, *this);
-    for (const auto& [peer, skills] : older_peers_) {
-      driver_->shard().set_skills(peer, skills);
-    }
   }
   driver_->set_cluster(view_->document, fresh_copies);
   driver_->shard().set_knows_time(view_->ready);
@@ -365,17 +361,6 @@ void Worker::storage_changed(StorageTrouble trouble, std::string_view text) {
 void Worker::engine_damaged(std::string_view text) {
   workers_.front()->post_errand(
       [&control = control_, words = std::string(text)] { control.engine_damaged(words); });
-}
-
-void Worker::set_skills(NodeId peer, PeerSkills skills) {
-  if (skills.has_all()) {
-    older_peers_.erase(peer);
-  } else {
-    older_peers_.insert_or_assign(peer, skills);
-  }
-  if (driver_) {
-    driver_->shard().set_skills(peer, skills);
-  }
 }
 
 void Worker::set_alive(NodeId peer, bool alive) {

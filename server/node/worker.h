@@ -36,7 +36,6 @@ class Worker final : public ShardOutlet {
   struct Setup {
     uint8_t index = 0;
     uint8_t worker_count = 1;
-    bool has_run_before = false;  // the node, in this directory
     std::shared_ptr<const Config> config;
     std::shared_ptr<const Users> users;
     const plugins::ResolverRegistry* resolvers = nullptr;  // outlives the worker
@@ -90,8 +89,6 @@ class Worker final : public ShardOutlet {
     hub_.set_users(std::move(users), end_changed);
   }
   void set_alive(NodeId peer, bool alive);
-  /// See Shard::set_skills(); also before there is a shard.
-  void set_skills(NodeId peer, PeerSkills skills);
   void receive_frame(NodeId from, const Frame& frame);
   void receive_large(NodeId from, const Frame& frame,
                      const boost::intrusive_ptr<ByteBlock>& assembled);
@@ -191,6 +188,7 @@ class Worker final : public ShardOutlet {
   void deliver_outcome(ClientToken token, Outcome&& outcome) override;
   void deliver_page(ClientToken token, ScanPage&& page) override;
   void deliver_wake(MessageId wait) override;
+  std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void deliver_frame(NodeId to, std::string_view frame) override;
   void deliver_large(NodeId to, LargeFrame frame) override;
   uint64_t moved_us(MessageId id) const override { return shared_.transfers.moved_us(id); }
@@ -213,7 +211,6 @@ class Worker final : public ShardOutlet {
   std::shared_ptr<const Config> config_;
   std::shared_ptr<const ClusterView> view_;
   const plugins::Capabilities engine_capabilities_;
-  std::map<NodeId, PeerSkills> older_peers_;
   std::atomic<uint32_t> filling_copies_{0};
   bool is_inventory_taken_ = false;
   uint64_t mended_copies_told_ = 0;
@@ -239,6 +236,7 @@ class Worker final : public ShardOutlet {
   Timer pause_end_;
   Timer news_time_;  // while keys are watched for their end, or being moved
   bool wants_copy_news_ = false;
+  Timer deferred_writes_time_;
   Timer large_work_time_;           // while there is any
   uint64_t cycle_interval_ms_ = 0;  // that the timer goes by
   std::optional<Timer> finish_check_;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/peer/part_reader.h"
+#include "replication/atomic/progress_ids.h"
 #include "server/node/worker.h"
 
 namespace kindred {
@@ -44,6 +45,11 @@ void Worker::tell_large_work() {
   }
   if (driver_->is_disk_awaited()) {
     shared_.large_pace.hurry_disk(now_us);
+  }
+  const LargeWork& work = driver_->large_work();
+  if (work.bytes_for(view_->self) + work.bytes_for(LargeWork::kAnybody) >=
+      LargePace::kValueBytesMin) {
+    control_.key_moves(kVeryLargeProgressId);
   }
   driver_->large_work().tell([this, now_us](NodeId waits, MessageId id, uint64_t key_hash) {
     control_.key_moves(key_hash);

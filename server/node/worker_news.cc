@@ -15,9 +15,6 @@ Tally Worker::answer(const Question& question) {
     tally[worker_state::kWrites] += driver_->shard().has_late_writes() ? 1 : 0;
     tally[worker_state::kSweeps] += driver_->shard().is_sweeping() ? 1 : 0;
   }
-  if (question.kind == Question::Kind::kClaim) {
-    refresh_news();
-  }
   return tally;
 }
 
@@ -29,7 +26,7 @@ void Worker::refresh_news() {
   wants_copy_news_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
   driver_->shard().want_news(wants_copy_news_, (wanted & kWantChangedKeys) != 0, refresh_now());
   // The router goes on at the end of each turn, so also at the end of the timer's.
-  if (!wants_copy_news_ && !hub_.router().is_regrouping() && hub_.script_claims().is_idle()) {
+  if (!wants_copy_news_ && !hub_.router().is_regrouping()) {
     news_time_.stop();
   } else if (!news_time_.active()) {
     news_time_.start(Shard::kExpiryLookMs, Shard::kExpiryLookMs);
@@ -70,7 +67,6 @@ void Worker::on_news_time() {
   if (wants_copy_news_) {
     driver_->shard().look_for_expired(refresh_now());
   }
-  hub_.wake_yielding_scripts();
   refresh_news();
 }
 

@@ -99,15 +99,6 @@ uint64_t WorkerService::last_save_s() {
   return worker_.shared().last_save_s.load(std::memory_order_relaxed);
 }
 
-uint32_t WorkerService::clock_error_ms() {
-  return worker_.driver() == nullptr ? 0 : worker_.driver()->shard().clock_error_ms();
-}
-
-bool WorkerService::resolve(std::string_view resolver, const KeyRef& key,
-                            std::span<const std::string_view> values, std::string* resolved) {
-  return worker_.driver() != nullptr && worker_.driver()->resolve(resolver, key, values, resolved);
-}
-
 void WorkerService::change_users(ClientToken token, UserChange change) {
   at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
            wanted = std::move(change)] { node.change_users(asker, wanted); });
@@ -166,10 +157,6 @@ void WorkerService::tell_changes(Changes changes) {
   at_node([&node = worker_.control(), told = std::move(changes)]() mutable {
     node.tell_changes(std::move(told));
   });
-}
-
-bool WorkerService::has_older_members() {
-  return worker_.shared().has_older_members.load(std::memory_order_relaxed);
 }
 
 void WorkerService::shut_down() {

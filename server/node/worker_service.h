@@ -29,9 +29,6 @@ class WorkerService final : public NodeService {
   void backup(ClientToken token, BackupRequest request) override;
   void save(ClientToken token, bool in_background) override;
   uint64_t last_save_s() override;
-  uint32_t clock_error_ms() override;
-  bool resolve(std::string_view resolver, const KeyRef& key,
-               std::span<const std::string_view> values, std::string* resolved) override;
   void change_users(ClientToken token, UserChange change) override;
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
@@ -56,7 +53,6 @@ class WorkerService final : public NodeService {
   uint64_t mono_us() override;
   void end_pause_after(uint64_t ms) override;
   bool ready() override;
-  bool has_older_members() override;
   void prefetch(std::span<const KeyRef> keys) override;
   void run_aside(ClientToken token, std::function<void()> job) override;
 

@@ -1,14 +1,18 @@
 // What a worker does at the end of each turn of its loop.
 #include "server/node/worker.h"
+#include "server/session/leader_procedure.h"
 
 namespace kindred {
+
+std::unique_ptr<Procedure> Worker::make_procedure(const Operation& operation) {
+  return make_leader_procedure(hub_, operation, [this, partition = operation.key.partition] {
+    driver_->shard().wake_procedure(partition);
+  });
+}
 
 // Steps that storage answers set off, replies that let sessions go on, and commands that these then
 // run feed each other: around until all is still. What goes out leaves in one write each.
 void Worker::end_turn() {
-  if (driver_ && driver_->has_urgent_work()) {
-    driver_->flush();
-  }
   clients_.process_gathered();
   const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);
   if (waits) {
@@ -25,21 +29,18 @@ void Worker::end_turn() {
     }
     hub_.resume();
     if (driver_) {
-      again = (!waits && driver_->shard().begin_batches(now_)) || again;
+      again = driver_->shard().run_leaders(now_) || again;
       again = driver_->shard().wake_clients(now_) || again;
-      if (!waits || driver_->has_urgent_work()) {
+      if (!waits) {
         driver_->flush();
       }
     }
     again = clients_.pump() || again;
   }
-  if (driver_ && clients_.batch_delay().has_many_clients() && config_->batch_delay_us != 0) {
-    driver_->shard().hold_batches();
-    if (syncs_writes()) {
-      const auto& metrics = driver_->shard().metrics();
-      hub_.scripts().waves().note_busy({metrics.coordinated_reads, metrics.coordinated_writes},
-                                       now_.mono_us / 1000);
-    }
+  if (!store_->has_deferred_writes()) {
+    deferred_writes_time_.stop();
+  } else if (!deferred_writes_time_.active()) {
+    deferred_writes_time_.start(StateStore::kDeferMs);
   }
   if (is_progress_due_) {
     tell_progress();

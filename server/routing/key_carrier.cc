@@ -45,14 +45,18 @@ QuorumSpec KeyCarrier::quorum_for(const KeyRef& key, OpKind kind) {
   defaults.read = 1;
   defaults.write =
       keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
-  const ResolvedQuorum quorum =
-      resolve_quorum({}, defaults, static_cast<uint8_t>(cluster_->replicas_met(key.partition)),
-                     static_cast<uint8_t>(cluster_->serving_owners(key.partition).size()));
+  // Log entries commit on a majority, and a leader is sure to see only what a majority holds.
+  const auto replicas = static_cast<uint8_t>(cluster_->replicas_met(key.partition));
+  const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
+  defaults.write = kind == OpKind::kRead ? std::min(defaults.write, majority)
+                                         : std::max(defaults.write, majority);
+  const ResolvedQuorum quorum = resolve_quorum(
+      {}, defaults, replicas, static_cast<uint8_t>(cluster_->serving_owners(key.partition).size()));
   QuorumSpec spec;
   if (kind == OpKind::kRead) {
-    spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.modify_read;
+    spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.overlapping_read;
   } else {
-    spec.pw = quorum.write.needed;
+    spec.w = spec.pw = quorum.write.needed;
   }
   return spec;
 }

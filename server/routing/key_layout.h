@@ -21,6 +21,15 @@ class KeyLayout {
 
   const KeyPartitions& partitions() const { return partitions_; }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
+  /// Tells apart layouts that number the databases differently, or of which only one migrates keys.
+  uint64_t digest() const {
+    uint64_t order = 0;
+    for (const DatabaseId id : ids_) {
+      order = order * kDatabases + id;
+    }
+    return order ^
+           (moving_ != 0 ? 1 : 0);  // the ids are a permutation, so this matches no other order
+  }
   /// Whether the names of database 0 are their full keys, and no key is being moved.
   bool is_plain() const { return is_plain_; }
   /// Whether some of its keys lie at two places now.
@@ -52,10 +61,5 @@ class KeyLayout {
   DatabaseSet carried_ = 0;
   bool is_plain_ = true;
 };
-
-/// Whether two keys of clients can be written in one step.
-inline bool lie_together(const KeyRef& a, const KeyRef& b) {
-  return a.partition == b.partition && a.database == b.database;
-}
 
 }  // namespace kindred

@@ -1,10 +1,8 @@
 #include "server/routing/key_router.h"
 
-#include <deque>
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
-#include "replication/types/transaction.h"
 
 namespace kindred {
 
@@ -22,41 +20,26 @@ void KeyRouter::set_cluster(const std::shared_ptr<const ClusterDocument>& cluste
   }
 }
 
-std::vector<std::string> KeyRouter::awaited_by(const Operation& operation) const {
-  std::vector<std::string> awaited;
-  if (!is_regrouping()) {
-    return awaited;
-  }
-  TransactionProgram program;
-  if (operation.modification != Modification::kTransaction ||
-      !decode_program(operation.value.bytes(), &program)) {
-    program.keys = {{operation.key}};
-  }
+std::optional<std::string> KeyRouter::awaited_by(const Operation& operation) const {
   const DatabaseId id = layout_.id_of(operation.key.database);
-  for (const TransactionProgram::Key& key : program.keys) {
-    if (layout_.moves(id, key.ref.key)) {
-      if (std::string full = layout_.full_key(id, key.ref.key); !carrier_.has_carried(full)) {
-        awaited.push_back(std::move(full));
-      }
-    }
+  if (!is_regrouping() || !layout_.moves(id, operation.key.key)) {
+    return std::nullopt;
   }
-  return awaited;
+  std::string full = layout_.full_key(id, operation.key.key);
+  return carrier_.has_carried(full) ? std::nullopt : std::optional(std::move(full));
 }
 
 void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms) {
-  std::vector<std::string> awaited = awaited_by(operation);
-  if (awaited.empty() ||
-      (KINDRED_BUG(key_not_carried_first) && phase_ == Regrouping::Phase::kCarrying)) {
+  std::optional<std::string> awaited = awaited_by(operation);
+  if (!awaited || (KINDRED_BUG(key_not_carried_first) && phase_ == Regrouping::Phase::kCarrying)) {
     return send(token, operation);
   }
   Held& held = held_.emplace_back(
-      Held{token, deadline_ms, std::string(operation.key.key), operation, std::move(awaited)});
+      Held{token, deadline_ms, std::string(operation.key.key), operation, std::move(*awaited)});
   held.operation.key.key = held.name;
   held.operation.value.own();
   if (phase_ == Regrouping::Phase::kCarrying) {
-    for (const std::string& key : held.awaited) {
-      carrier_.carry(key);
-    }
+    carrier_.carry(held.awaited);
   }
 }
 
@@ -65,41 +48,11 @@ void KeyRouter::send(ClientToken token, const Operation& operation) {
       layout_.full_key(layout_.id_of(operation.key.database), operation.key.key);
   Operation routed = operation;
   routed.key = make_key(key, layout_.partitions());
-  std::string program;
-  if (operation.modification == Modification::kTransaction && !route_program(operation, &program)) {
-    return ports_.refuse(token, failure(OutcomeCode::kKeyMoves));
-  }
-  if (!program.empty()) {
-    routed.value = Value::borrowed(program);
-  }
   ++in_flight_;
   if (phase_ == Regrouping::Phase::kClosing) {
     sent_since_closing_.insert(token);
   }
   ports_.send(token, routed);
-}
-
-/// `routed` stays empty where the program is right as it is. False where its keys lie apart by now.
-bool KeyRouter::route_program(const Operation& operation, std::string* routed) const {
-  TransactionProgram program;
-  if (!decode_program(operation.value.bytes(), &program)) {
-    return false;
-  }
-  std::deque<std::string> keys;
-  bool differs = false;
-  for (TransactionProgram::Key& key : program.keys) {
-    keys.push_back(layout_.full_key(layout_.id_of(operation.key.database), key.ref.key));
-    const KeyRef full = make_key(keys.back(), layout_.partitions());
-    differs = differs || full.key != key.ref.key || full.slot != key.ref.slot;
-    key.ref = full;
-    if (full.partition != program.keys.front().ref.partition) {
-      return false;
-    }
-  }
-  if (differs) {
-    *routed = encode_program(program);
-  }
-  return true;
 }
 
 void KeyRouter::go_on(uint64_t now_ms) {
@@ -115,7 +68,7 @@ void KeyRouter::carry_ended(const std::string& key, bool ok) {
   std::list<Held> over;  // an answer may bring new operations
   for (auto next = held_.begin(); next != held_.end();) {
     const auto at = next++;
-    if (std::erase(at->awaited, key) != 0 && (!ok || at->awaited.empty())) {
+    if (at->awaited == key) {
       over.splice(over.end(), held_, at);
     }
   }

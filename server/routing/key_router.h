@@ -3,11 +3,10 @@
 #include <cstdint>
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_set>
-#include <vector>
 
-#include "replication/types/transaction.h"
 #include "server/routing/key_carrier.h"
 #include "server/routing/key_layout.h"
 #include "server/routing/route_ports.h"
@@ -27,15 +26,13 @@ class KeyRouter {
 
   /// True: there is nothing to do, and the caller sends the operation as it is.
   bool lets_pass(const Operation& operation) {
-    if (!layout_.is_plain() || operation.key.is_routed ||
-        (operation.modification == Modification::kTransaction &&
-         program_key_count(operation.value.bytes()) != 1)) {
+    if (!layout_.is_plain() || operation.key.is_routed) {
       return false;
     }
     ++in_flight_;
     return true;
   }
-  /// Its keys are KeyLayout::client_key()s of one database. It waits no longer than `deadline_ms`.
+  /// Its key is a KeyLayout::client_key(). It waits no longer than `deadline_ms`.
   void submit(ClientToken token, const Operation& operation, uint64_t deadline_ms);
   /// The store has answered a client's operation.
   void note_answer(ClientToken token) {
@@ -58,13 +55,12 @@ class KeyRouter {
     ClientToken token = 0;
     uint64_t deadline_ms = 0;
     std::string name;
-    Operation operation;               // its key views `name`
-    std::vector<std::string> awaited;  // full keys
+    Operation operation;  // its key views `name`
+    std::string awaited;  // the full key
   };
 
-  std::vector<std::string> awaited_by(const Operation& operation) const;
+  std::optional<std::string> awaited_by(const Operation& operation) const;
   void send(ClientToken token, const Operation& operation);
-  [[nodiscard]] bool route_program(const Operation& operation, std::string* routed) const;
   void carry_ended(const std::string& key, bool ok);
 
   RoutePorts& ports_;

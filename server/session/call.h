@@ -17,7 +17,7 @@ namespace kindred {
 
 /// One command on its way: what its handler, and later its renderer or task, sees. A handler does
 /// one of three things: it replies; it submits one operation with a renderer; it starts a task.
-/// When submit() or must_wait() found that something has to be waited for, it returns and is called
+/// When must_be_alone() found that something has to be waited for, it returns and is called
 /// again later, so it has no effect before. Made on the stack for the time of one entry.
 class Call {
  public:
@@ -69,49 +69,24 @@ class Call {
     return packed;
   }
 
-  /// Asks the node, unless a request in flight is in the way.
+  /// Asks the node, which keeps the order of a connection's operations within each partition.
   void submit(const Operation& operation, OutcomeRenderer render);
   void start(std::unique_ptr<Task> task);
-  /// Of a transaction that is being recorded, to run as one. False where the operation can't be a
-  /// part of it.
-  [[nodiscard]] bool record(const Operation& operation,
-                            TransactionProgram::Link link = TransactionProgram::Link::kNone);
-  /// What the operation came to in a transaction that ran as one; null where it is to be asked for.
-  /// Good until the transaction's end.
-  Outcome* transaction_answer(const Operation& operation);
-  /// True where a request in flight on one of the keys (from `first`, every `stride`) is in the way
-  /// of operations of that kind.
-  [[nodiscard]] bool must_wait(OpKind kind, size_t first, size_t stride);
-  /// True where the connection has other commands under way. For those that take much more room,
-  /// `bytes`, than their text does, so that a pipeline of them takes no more than one. Of a queue
-  /// that is carried out as a whole several may take some megabytes together.
-  [[nodiscard]] bool must_be_alone(size_t bytes);
+  /// Returns true, and stalls the command, while earlier commands are in flight. Commands that take
+  /// much more memory than their text use it, so that a pipeline of them takes no more than one.
+  [[nodiscard]] bool must_be_alone();
   bool stalled() const { return stalled_; }
 
-  // --- for tasks: each is answered once to the task ---
-  /// False: an earlier part, on the same key, has to be answered first.
-  [[nodiscard]] bool may_ask(const Operation& operation) {
-    return !session_.conflicts_.blocked(hub().access_of(operation),
-                                        KeyConflicts::bucket_of(operation.key.hash));
-  }
   /// `is_last_write`: if it writes, WAIT is about it.
   void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
   /// Of a question of this command. Its part lies in the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }
-  void release_key(Access access, uint8_t bucket) { session_.conflicts_.remove(access, bucket); }
   /// Answered by number_done() when the others have had their turn.
-  void wait_turn() {
-    note_waits();
-    hub().answer_next_turn(own_token());
-  }
-  /// Whoever has own_token() will answer it, by SessionHub::answer_next_turn().
-  void note_waits() { ++session_.asked_; }
-  ClientToken own_token() const { return token(0); }
+  void wait_turn() { session_.wake_task(sequence_); }
   uint32_t sequence() const { return sequence_; }
-  /// False for a script's command, and while a transaction is recorded: they are answered at once.
+  /// Returns false for the commands of scripts and procedures.
   bool may_wait() {
-    return !session_.is_of_script() && !session_.transaction().runs_at_once() &&
-           !session_.transaction().recording();
+    return !session_.is_of_script() || (session_.is_in_procedure() && !session_.is_of_lua());
   }
   /// NodeService::run_aside(); only where may_wait().
   void run_aside(std::function<void()> job) {
@@ -129,8 +104,6 @@ class Call {
   TokenParts parts(uint32_t part) const { return session_.token_of(sequence_, part); }
 
   void send(const Operation& operation, uint32_t part);
-  void ask_at_once(const Operation& operation, uint32_t part);
-  bool taken_by_transaction(const Operation& operation, OutcomeRenderer render);
 
   Session& session_;
   uint32_t sequence_;

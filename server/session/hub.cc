@@ -15,7 +15,15 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
                 [](int, std::string_view) {});
 }
 
-SessionHub::~SessionHub() = default;
+/// Clients' tasks use the scripts' state, which in turn uses the internal sessions.
+SessionHub::~SessionHub() {
+  for (Place& place : places_) {
+    if (place.session != nullptr && !place.session->is_of_script()) {
+      place.session.reset();
+    }
+  }
+  scripts_.reset();
+}
 
 void SessionHub::share_scripts(std::shared_ptr<ScriptStore> store,
                                std::shared_ptr<LibraryStore> libraries, ScriptEngine::Log log) {
@@ -23,8 +31,7 @@ void SessionHub::share_scripts(std::shared_ptr<ScriptStore> store,
                                              std::move(log));
 }
 
-Session* SessionHub::open(std::string peer_address, std::string local_address,
-                          int file_descriptor) {
+Session* SessionHub::add_session(ClientInfo info) {
   if (free_places_.empty()) {
     if (places_.size() == kSessionsMax) {
       return nullptr;
@@ -35,6 +42,18 @@ Session* SessionHub::open(std::string peer_address, std::string local_address,
   const uint32_t index = free_places_.front();
   free_places_.pop_front();
   Place& place = places_[index];
+  place.session =
+      std::make_unique<Session>(*this, SessionId{index, place.generation}, std::move(info));
+  return place.session.get();
+}
+
+void SessionHub::close_internal(Session& session) {
+  session.closed_ = true;
+  release_if_over(session);
+}
+
+Session* SessionHub::open(std::string peer_address, std::string local_address,
+                          int file_descriptor) {
   refresh();
   ClientInfo info;
   info.id = counters_.clients.fetch_add(1, std::memory_order_relaxed) + 1;
@@ -43,11 +62,12 @@ Session* SessionHub::open(std::string peer_address, std::string local_address,
   info.file_descriptor = file_descriptor;
   info.created_ms = now_ms_;
   info.last_active_ms = now_ms_;
-  const SessionId id{index, place.generation};
-  place.session = std::make_unique<Session>(*this, id, std::move(info));
-  ++open_count_;
-  ++stats_.connections_received;
-  return place.session.get();
+  Session* const session = add_session(std::move(info));
+  if (session != nullptr) {
+    ++open_count_;
+    ++stats_.connections_received;
+  }
+  return session;
 }
 
 Session* SessionHub::find(SessionId id) {
@@ -76,9 +96,6 @@ void SessionHub::close(SessionId id) {
   session->drop_output();
   session->tell_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
   await_time(*session, 0);
-  if (session->script_bytes_ != 0) {
-    session->wake_held_script();
-  }
   if (session->transaction_.running()) {
     note_stall_ended(*session);
   }
@@ -108,7 +125,6 @@ void SessionHub::release_if_over(Session& session) {
 /// Only once nothing is asked for any more, so that no late answer can find another session.
 [[gnu::noinline]] void SessionHub::release(SessionId id) {
   Place& place = places_[id.index];
-  scripts().end_busy(place.session->info().id, std::nullopt);  // EVAL_RO goes with its client
   place.session.reset();
   ++place.generation;
   free_places_.push_back(id.index);
@@ -314,6 +330,9 @@ void SessionHub::look_after_sessions() {
 }
 
 void SessionHub::begin_turn() {
+  for (const auto& job : std::exchange(jobs_, {})) {
+    job();
+  }
   for (const ClientToken token : std::exchange(turns_, {})) {
     ++asked_;
     number_done(token, 0);
@@ -385,8 +404,6 @@ void SessionHub::refresh() {
   contexts_.reset();
   if (cluster_ != nullptr) {
     contexts_.emplace(cluster_->cluster_id, cluster_->tag_keys);
-    has_keys_without_registers_ =
-        std::ranges::any_of(cluster_->keyspaces, std::logical_not<>(), &Keyspace::has_registers);
     if (before != nullptr && (before->flush_stamp != cluster_->flush_stamp ||
                               before->databases != cluster_->databases)) {
       tracking_.invalidate_all();
@@ -400,21 +417,6 @@ void SessionHub::refresh() {
     return nullptr;
   }
   return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
-}
-
-Access SessionHub::access_of(const Operation& operation) const {
-  // Half, as a message has more than key and value.
-  const bool is_large = operation.key.key.size() + operation.value.size() >= kLargeValueBytes / 2;
-  if (operation.kind == OpKind::kModify) {
-    return is_large ? Access::kLargeModify : Access::kModify;
-  }
-  if (operation.kind == OpKind::kSet && has_keys_without_registers_) {
-    if (const Keyspace* keyspace = keyspace_of(operation.key);
-        keyspace != nullptr && !keyspace->has_registers) {
-      return Access::kAlone;
-    }
-  }
-  return is_large ? Access::kLargePlain : Access::kPlain;
 }
 
 void SessionHub::sample_rates() {

@@ -18,7 +18,6 @@
 #include "server/session/channels.h"
 #include "server/session/node_service.h"
 #include "server/session/notifications.h"
-#include "server/session/script_claims.h"
 #include "server/session/session.h"
 #include "server/session/settings.h"
 #include "server/session/shared_counters.h"
@@ -74,7 +73,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// none. end_holds() then lets go of those whose time is over.
   uint64_t held_for_ms();
   void end_holds();
-  /// When a client that waits for a key or a wave is to be looked at next, by mono_ms(); call
+  /// When a client that waits for a key is to be looked at next, by mono_ms(); call
   /// look_at_waits() then.
   std::optional<uint64_t> next_wait_ms() const;
   void look_at_waits();
@@ -89,7 +88,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void look_after_sessions();
   /// Sessions that have had their turn go on when the sockets have been looked at again: then call
   /// begin_turn().
-  bool any_yields() const { return !yielding_.empty() || !turns_.empty(); }
+  bool any_yields() const { return !yielding_.empty() || !turns_.empty() || !jobs_.empty(); }
   void begin_turn();
   /// Brings what the session's buffers take into the node's sum. After its output was sent.
   void count_memory(Session& session);
@@ -109,7 +108,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   template <typename Visit>
   void for_each(Visit visit) {
     for (auto& place : places_) {
-      if (place.session != nullptr && !place.session->closed_) {
+      if (place.session != nullptr && !place.session->closed_ && !place.session->is_of_script()) {
         visit(*place.session);
       }
     }
@@ -157,8 +156,6 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   Tracking& tracking() { return tracking_; }
   /// What holds for a client's key; null where no keyspace does. Good until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
-  /// How the requests of an operation may overlap with others of its connection.
-  Access access_of(const Operation& operation) const;
   bool ready() const { return ready_; }
   /// Null before the node is in a cluster.
   ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
@@ -193,10 +190,10 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void note_asked() { ++asked_; }
   /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
   void answer_next_turn(ClientToken token) { turns_.push_back(token); }
-  ScriptTurns& script_turns() { return counters_.script_turns; }
-  ScriptClaims& script_claims() { return script_claims_; }
-  /// Some twenty times a second while script_claims() are not idle.
-  void wake_yielding_scripts();
+  void run_next_turn(std::function<void()> job) { jobs_.push_back(std::move(job)); }
+  /// Opens a session without a connection, for a ScriptSession. Returns null if no more fit.
+  [[nodiscard]] Session* open_internal() { return add_session({}); }
+  void close_internal(Session& session);
   WorkerScripts& scripts() { return *scripts_; }
   /// Asks the node for an operation of a command. Its keys are KeyLayout::client_key()s.
   void submit(ClientToken token, const CommandSpec& spec, const Operation& operation) {
@@ -206,12 +203,12 @@ class SessionHub final : public ServiceClient, private RoutePorts {
       submit_noted(token, spec, operation);
     }
   }
-  /// What the actions of a transaction need among their flags for their events to be told.
-  uint16_t flags_for_events() const {
-    return (wanted_changes() & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : uint16_t{0};
+  /// See kWantChangedKeys.
+  uint32_t wanted_changes() const {
+    return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
   }
-  /// Tells the events of such an action, which was carried out.
-  void publish_action(const CommandSpec& spec, const Operation& action, const Outcome& outcome);
+  /// Whether every read quorum overlaps the write's quorum.
+  bool is_met_by_reads(const Operation& write) const;
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
   /// Gives the command its id.
@@ -233,14 +230,11 @@ class SessionHub final : public ServiceClient, private RoutePorts {
 
   template <typename Tell>
   void tell_session(ClientToken token, Tell tell);
+  Session* add_session(ClientInfo info);
   Session* awaiting(const TokenParts& token);
   Session* find_running(SessionId id);
   void release_if_over(Session& session);
-  uint32_t wanted_changes() const {
-    return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
-  }
   void submit_noted(ClientToken token, const CommandSpec& spec, const Operation& operation);
-  bool is_met_by_reads(const Operation& write) const;
   void finish(ClientToken token, Outcome& outcome);
   void tell_changes();
   void send(ClientToken token, const Operation& operation) override {
@@ -272,9 +266,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::vector<SessionId> watched_;
   std::vector<SessionId> yielding_;
 
-  std::unique_ptr<WorkerScripts> scripts_;  // sessions use it up to their end
-  ScriptClaims script_claims_;              // the same
-  std::vector<ClientToken> turns_;          // those that wait for the next one
+  std::unique_ptr<WorkerScripts> scripts_;   // sessions use it up to their end
+  std::vector<ClientToken> turns_;           // those that wait for the next one
+  std::vector<std::function<void()>> jobs_;  // for the next turn
   std::vector<Place> places_;
   std::deque<uint32_t> free_places_;  // used again oldest first
   size_t open_count_ = 0;
@@ -298,7 +292,6 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::shared_ptr<const ClusterDocument> cluster_;
   uint64_t document_changes_ = 0;
   KeyRouter router_{*this};
-  bool has_keys_without_registers_ = false;
   uint64_t now_ms_ = 0;
   bool ready_ = false;
   std::optional<ContextCodec> contexts_;

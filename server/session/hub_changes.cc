@@ -43,12 +43,6 @@ size_t SessionHub::publish(const Publication& publication) {
   return told;
 }
 
-void SessionHub::wake_yielding_scripts() {
-  for (const ClientToken token : script_claims_.take_ready(service().mono_ms())) {
-    answer_next_turn(token);
-  }
-}
-
 Tally SessionHub::answer(const Question& question) {
   const ListenKind kind =
       question.of_shard_channels ? ListenKind::kShardChannel : ListenKind::kChannel;
@@ -64,13 +58,11 @@ Tally SessionHub::answer(const Question& question) {
         tally[""] = 1;
       }
       break;
-    case Question::Kind::kClaim:
-      script_claims_.claim(question.number, service().mono_ms());
-      break;
-    case Question::Kind::kRelease:
-      script_claims_.release(question.number);
-      wake_yielding_scripts();
-      break;
+    case Question::Kind::kKillScripts:
+    case Question::Kind::kBusyFunctions:
+    case Question::Kind::kScriptRuns:
+    case Question::Kind::kScriptVerdict:
+      return scripts().answer(question);
     case Question::Kind::kPublish:
       tally[""] = publish({question.of_shard_channels, words[0], question.message()});
       break;
@@ -115,7 +107,8 @@ void SessionHub::submit_noted(ClientToken token, const CommandSpec& spec,
     const uint64_t client_id = places_[TokenParts::unpack(token).session.index].session->info().id;
     notifications_.asked(wanted, token, spec, operation, {client_id, is_met_by_reads(operation)},
                          now_ms_);
-    noted.flags |= is_write(operation.kind) ? flags_for_events() : 0;
+    noted.flags |=
+        is_write(operation.kind) && (wanted & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : 0;
   }
   if (router_.lets_pass(noted)) {
     service_->submit(token, noted);
@@ -135,13 +128,6 @@ bool SessionHub::is_met_by_reads(const Operation& write) const {
                          : keyspace != nullptr && keyspace->write != 0 ? keyspace->write
                                                                        : settings_.write_quorum;
   return read + written > cluster_->serving_owners(write.key.partition).size();
-}
-
-void SessionHub::publish_action(const CommandSpec& spec, const Operation& action,
-                                const Outcome& outcome) {
-  if (flags_for_events() != 0) {
-    notifications_.note_action(wanted_changes(), spec, action, outcome, now_ms_);
-  }
 }
 
 /// A client's own cache is told with the reply to its write, as in Redis.

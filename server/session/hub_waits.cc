@@ -36,19 +36,11 @@ void SessionHub::await_time(Session& session, uint64_t at_ms) {
 }
 
 std::optional<uint64_t> SessionHub::next_wait_ms() const {
-  const std::optional<uint64_t> wave_ms = scripts_->waves().due_ms();
-  return wait_times_.empty() ? wave_ms
-                             : std::min(wait_times_.first_ms(), wave_ms.value_or(UINT64_MAX));
+  return wait_times_.empty() ? std::nullopt : std::optional(wait_times_.first_ms());
 }
 
 void SessionHub::look_at_waits() {
   const uint64_t now_ms = service_->mono_ms();
-  if (ScriptWaves& waves = scripts().waves(); waves.due_ms().value_or(UINT64_MAX) <= now_ms) {
-    for (const ClientToken token : waves.take_wave()) {
-      ++stats_.scripts_in_waves;
-      answer_next_turn(token);
-    }
-  }
   while (!wait_times_.empty() && wait_times_.first_ms() <= now_ms) {
     Session* const session = find(wait_times_.first());
     require(session != nullptr, "who is gone waits no more");
@@ -87,11 +79,6 @@ bool SessionHub::end_wait_of(uint64_t client_id, WaitEnd end) {
 
 void SessionHub::start_stop() {
   is_stopping_ = true;
-  for (const SessionId id : paused_) {
-    if (Session* session = find(id)) {
-      note_stall_ended(*session);  // scripts that it holds are refused
-    }
-  }
   tell_waiters([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kStopping); });
 }
 

@@ -132,7 +132,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
       return {"setbit"};
     case Modification::kElements:
       return of_elements(operation);
-    case Modification::kTransaction:  // its actions are told
+    case Modification::kProcedure:
     case Modification::kCarry:
     case Modification::kNone:
       break;

@@ -95,12 +95,6 @@ class NodeService {
   virtual void save(ClientToken token, bool in_background) = 0;
   /// When the last one was made, else when the node started (LASTSAVE). Unix seconds.
   virtual uint64_t last_save_s() = 0;
-  /// As Shard::clock_error_ms().
-  virtual uint32_t clock_error_ms() = 0;
-  /// As ShardPorts::resolve().
-  [[nodiscard]] virtual bool resolve(std::string_view resolver, const KeyRef& key,
-                                     std::span<const std::string_view> values,
-                                     std::string* resolved) = 0;
   /// ACL's commands that change users; number_done() brings how many it concerned, status_done()
   /// the error line without '-'.
   virtual void change_users(ClientToken token, UserChange change) = 0;
@@ -121,7 +115,7 @@ class NodeService {
   /// Has SessionHub::answer() asked at all workers of all nodes; keys_done() brings the sum, for
   /// unpack_tally().
   virtual void poll(ClientToken token, Question question) = 0;
-  /// The same for a claim or its release, to which no answer comes.
+  /// The same for a question that needs no answer (is_announcement()).
   virtual void announce(Question question) = 0;
   /// What this worker's clients changed in a turn goes to SessionHub::hear() wherever it is wanted;
   /// here without the keys.
@@ -152,8 +146,6 @@ class NodeService {
   virtual void end_pause_after(uint64_t ms) = 0;
   /// False while the node is joining or founding: commands on keys answer -LOADING.
   virtual bool ready() = 0;
-  /// Whether a member is known to be of a version without databases.
-  virtual bool has_older_members() = 0;
   /// Brings the keys' cache lines near before a batch of submits; may do nothing.
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
   /// Runs `job` on another thread; it owns all that it uses. Answered by number_done().

@@ -3,31 +3,12 @@
 #include <utility>
 
 #include "protocol/command/keyspace_events.h"
-#include "replication/types/transaction.h"
 
 namespace kindred {
 
 namespace {
 
 constexpr ClientToken kOfActions = ~ClientToken{0};
-
-std::vector<std::string> keys_written_by(const Operation& operation) {
-  TransactionProgram program;
-  if (operation.modification != Modification::kTransaction ||
-      !decode_program(operation.value.bytes(), &program)) {
-    return std::vector<std::string>(is_write(operation.kind) ? 1 : 0,
-                                    std::string(operation.key.key));
-  }
-  std::vector<std::string> keys;
-  std::vector<bool> is_listed(program.keys.size());
-  for (const TransactionProgram::Action& action : program.actions) {
-    if (is_write(action.operation.kind) && !is_listed[action.key]) {
-      is_listed[action.key] = true;
-      keys.emplace_back(program.keys[action.key].ref.key);
-    }
-  }
-  return keys;
-}
 
 }  // namespace
 
@@ -36,7 +17,11 @@ void Notifications::asked(uint32_t wanted, ClientToken token, const CommandSpec&
   // What WAIT asks has the outcome of a write.
   if (!is_read(operation.kind) || (wanted & event_class::kKeyMiss) != 0) {
     under_way_.insert_or_assign(
-        token, Asked{{spec, operation, now_ms}, keys_written_by(operation), writer});
+        token, Asked{{spec, operation, now_ms},
+                     is_write(operation.kind) ? std::optional<std::string>(operation.key.key)
+                                              : std::nullopt,
+                     writer,
+                     operation.modification == Modification::kProcedure});
   }
 }
 
@@ -51,12 +36,14 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
     return;
   }
   Asked& asked = found.mapped();
+  if (asked.is_procedure) {
+    gathered_.all_keys |= tells_keys && is_unknown;
+    return;
+  }
   add_events(wanted, token, asked.events, outcome);
-  if (tells_keys) {
+  if (tells_keys && asked.written) {
     const bool is_settled = !is_unknown && outcome.strict && asked.writer.is_met_by_reads;
-    for (std::string& key : asked.written) {
-      gathered_.keys.push_back({std::move(key), asked.writer.client_id, is_settled});
-    }
+    gathered_.keys.push_back({std::move(*asked.written), asked.writer.client_id, is_settled});
   }
 }
 

@@ -5,6 +5,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include <optional>
 #include "replication/ports/ports.h"
 #include "server/news/changes.h"
 #include "server/session/key_events.h"
@@ -25,7 +26,7 @@ class Notifications {
              const Operation& operation, Writer writer, uint64_t now_ms);
   /// Also for those that were asked for while nothing was wanted.
   void answered(uint32_t wanted, ClientToken token, const Outcome& outcome);
-  /// The events of one action of a transaction that was carried out as a whole.
+  /// The events of one operation of a procedure.
   void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
                    const Outcome& outcome, uint64_t now_ms);
   bool any_under_way() const { return !under_way_.empty() || !put_off_.empty(); }
@@ -35,8 +36,9 @@ class Notifications {
  private:
   struct Asked {
     KeyEvents events;
-    std::vector<std::string> written;
+    std::optional<std::string> written;
     Writer writer;
+    bool is_procedure = false;  // its result lists its events and keys
   };
 
   void add_events(uint32_t wanted, ClientToken token, const KeyEvents& of, const Outcome& outcome);

@@ -4,12 +4,9 @@
 
 #include "protocol/resp/glob.h"
 #include "replication/membership/key_edits.h"
-#include "replication/types/element_request.h"
 #include "replication/types/elements.h"
-#include "replication/types/read_answer.h"
-#include "replication/types/transaction.h"
-#include "replication/types/workspace.h"
 #include "server/session/hub.h"
+#include "server/session/leader_procedure.h"
 
 namespace kindred {
 
@@ -44,6 +41,53 @@ uint64_t cursor_of(uint16_t slot, uint64_t hash) {
 
 }  // namespace
 
+/// The private keys of a procedure.
+class OkService::Snapshot final : public ProcedureKeys {
+ public:
+  Snapshot(OkService& service, uint16_t partition)
+      : service_(service), partition_(partition), now_ms_(service.now_ms_) {}
+
+  Access open(const KeyRef& key) override {
+    return key.partition == partition_ ? Access::kOpen : Access::kOutside;
+  }
+  Outcome run(const Operation& operation) override {
+    Outcome outcome = at(operation.key).run(operation, service_.context());
+    service_.last_stamp_ = std::max(service_.last_stamp_, outcome.dot.stamp);
+    return outcome;
+  }
+  uint64_t fingerprint(const KeyRef& key) override { return at(key).fingerprint(now_ms_); }
+  uint64_t now_ms() const override { return now_ms_; }
+
+  StagedKey& at(const KeyRef& key) {
+    const auto [entry, is_new] =
+        records_.try_emplace(std::string(key.key), Record{key.slot, key.hash, {}});
+    if (const auto stored = service_.records_.find(entry->first);
+        is_new && stored != service_.records_.end()) {
+      entry->second = stored->second;
+    }
+    return entry->second.key;
+  }
+  void commit() {
+    for (auto& [name, record] : records_) {
+      service_.records_[name] = std::move(record);
+    }
+  }
+
+ private:
+  OkService& service_;
+  uint16_t partition_;
+  uint64_t now_ms_;
+  std::unordered_map<std::string, Record> records_;
+};
+
+struct OkService::Queued {
+  ClientToken token = 0;
+  std::string name;
+  Operation operation;
+  std::optional<Snapshot> keys;
+  std::unique_ptr<Procedure> procedure;
+};
+
 OkService::OkService(SessionHub& hub) : hub_(hub), client_(hub), cluster_(make_cluster()) {}
 OkService::~OkService() = default;
 
@@ -54,137 +98,77 @@ void OkService::set_address(std::string host, uint16_t port) {
 }
 
 void OkService::submit(ClientToken token, const Operation& operation) {
-  client_.operation_done(token, carry_out(operation));
+  auto& queue = queues_[operation.key.partition];
+  if (queue.empty() && operation.modification != Modification::kProcedure) {
+    return client_.operation_done(token, carry_out(operation));
+  }
+  Queued& queued = *queue.emplace_back(std::make_unique<Queued>());
+  queued.token = token;
+  queued.name = operation.key.key;
+  queued.operation = operation;
+  queued.operation.key.key = queued.name;
+  queued.operation.value.own();
+  if (queue.size() == 1) {
+    run_queue(operation.key.partition);
+  }
 }
 
-Dot OkService::next_dot(const State& state) {
-  return {clock_.next(now_ms_, state.highest_stamp()), kActor};
+void OkService::run_queue(uint16_t partition) {
+  auto& queue = queues_[partition];
+  for (bool has_more = !queue.empty(); has_more;) {
+    Queued& next = *queue.front();
+    if (next.operation.modification == Modification::kProcedure && !next.keys) {
+      next.keys.emplace(*this, partition);
+      next.procedure = make_leader_procedure(hub_, next.operation, [this, partition] {
+        hub_.run_next_turn([this, partition] { run_queue(partition); });
+      });
+    }
+    Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : carry_out(next.operation);
+    if (next.procedure != nullptr) {
+      const Procedure::Status status = next.procedure->resume(*next.keys, &outcome);
+      if (status == Procedure::Status::kSuspended) {
+        return;
+      }
+      if (status == Procedure::Status::kCommit) {
+        next.keys->commit();
+      }
+    }
+    const ClientToken token = next.token;
+    queue.pop_front();
+    has_more = !queue.empty();
+    client_.operation_done(token, std::move(outcome));
+  }
+}
+
+StagingContext OkService::context() {
+  StagingContext context;
+  context.time = now_ms_;
+  context.resolve = &resolve_;
+  context.actor = kActor;
+  context.stamp_above = std::max(last_stamp_, stamp_at_ms(now_ms_));
+  return context;
 }
 
 Outcome OkService::carry_out(const Operation& operation) {
+  Snapshot keys(*this, operation.key.partition);
   Outcome outcome;
+  if (operation.kind == OpKind::kRead || is_write(operation.kind)) {
+    outcome = keys.run(operation);
+  } else if (operation.kind != OpKind::kSpread) {
+    outcome.state = keys.at(operation.key).full_state();
+  }
+  if (operation.kind == OpKind::kExplain) {
+    outcome.replicas.push_back({kSelf, true, true, true, outcome.state});
+  }
+  if (!outcome.dot.is_zero()) {
+    keys.commit();
+  }
   outcome.epoch = cluster_->epoch;
-  if (operation.kind == OpKind::kSpread) {
-    return outcome;  // no copies beyond this one
-  }
-  const bool reads = operation.kind == OpKind::kRead || operation.kind == OpKind::kReadLocal ||
-                     operation.kind == OpKind::kExplain;
-  if (reads) {
-    const auto found = records_.find(std::string(operation.key.key));
-    if (found != records_.end()) {
-      outcome.state = found->second.state;
-    }
-    const bool is_of_elements =
-        has_elements(outcome.state) || is_element_request(operation.value.bytes());
-    if (operation.kind == OpKind::kRead && is_of_elements &&
-        !operation.has_flag(op_flag::kWantState)) {
-      answer_read(operation.flags, operation.value.bytes(), now_ms_, &outcome);
-    }
-    if (operation.kind == OpKind::kExplain) {
-      outcome.replicas.push_back({kSelf, true, true, true, outcome.state});
-    }
-    return outcome;
-  }
-  if (operation.modification == Modification::kTransaction) {
-    return run_as_one(operation);
-  }
-  Record& record = record_of(operation.key);
-  if (operation.kind == OpKind::kModify) {
-    return modify(record, operation);
-  }
-  NewVersion version;
-  version.dot = next_dot(record.state);
-  version.expire_at_ms = operation.expire_at_ms;
-  version.value = operation.value;
-  version.value.own();
-  outcome.dot = version.dot;
-  outcome.applied = true;
-  if (operation.kind == OpKind::kSet) {
-    apply_register(record.state, version.dot, &version);
-  } else {
-    apply_put(record.state, operation.context, version.dot,
-              operation.kind == OpKind::kPut ? &version : nullptr);
-    outcome.context = context_of_put(operation.context, record.state, version.dot);
-  }
   return outcome;
 }
 
-OkService::Record& OkService::record_of(const KeyRef& key) {
-  Record& record = records_[std::string(key.key)];
-  record.slot = key.slot;
-  record.hash = key.hash;
-  return record;
-}
-
-Outcome OkService::run_as_one(const Operation& operation) {
-  TransactionProgram program;
-  Outcome failed;
-  failed.code = OutcomeCode::kStorageFailed;
-  if (!decode_program(operation.value.bytes(), &program)) {
-    return failed;
-  }
-  std::vector<TransactionInput> inputs;
-  for (const TransactionProgram::Key& key : program.keys) {
-    const State& state = record_of(key.ref).state;
-    inputs.push_back({&state, winner(state, now_ms_)});
-  }
-  TransactionResult result = run_program(program, inputs, now_ms_, MutationLimits{});
-  for (size_t i = 0; i < program.keys.size(); ++i) {
-    apply(record_of(program.keys[i].ref), result.writes[i]);
-  }
-  result.outcome.dot = result.writes.front().outcome.dot;
-  return std::move(result.outcome);
-}
-
-Outcome OkService::modify(Record& record, const Operation& operation) {
-  if (operation.modification == Modification::kElements || has_elements(record.state)) {
-    Workspace workspace(record.state, winner(record.state, now_ms_), now_ms_, 0);
-    Outcome outcome = workspace.run(operation, MutationLimits{});
-    Mutation result = workspace.result();
-    apply(record, result);
-    outcome.value.own();
-    outcome.dot = result.outcome.dot;
-    return outcome;
-  }
-  Mutation mutation =
-      mutate(operation, record.state, winner(record.state, now_ms_), now_ms_, MutationLimits{});
-  apply(record, mutation);
-  mutation.outcome.value.own();
-  return std::move(mutation.outcome);
-}
-
-/// Its outcome gets the dot.
-void OkService::apply(Record& record, Mutation& mutation) {
-  Dot dot = next_dot(record.state);
-  dot.stamp += stamps_of(mutation.elements);
-  NewVersion version;
-  version.dot = dot;
-  version.expire_at_ms = mutation.expire_at_ms;
-  switch (mutation.effect) {
-    case Mutation::Effect::kState:
-    case Mutation::Effect::kNothing:
-      break;
-    case Mutation::Effect::kRegister:
-      version.value = std::move(mutation.value);
-      version.value.own();
-      apply_register(record.state, dot, &version);
-      break;
-    case Mutation::Effect::kDelete:
-      apply_register(record.state, dot, nullptr);
-      break;
-    case Mutation::Effect::kKeepSiblings:
-      // Here where nothing is concurrent, the resolver's sibling stands for all.
-      version.value = winner(record.state, now_ms_)->value;
-      apply_register(record.state, dot, &version);
-      break;
-    case Mutation::Effect::kElements:
-      apply_elements(record.state, dot, std::move(mutation.elements));
-      record.state.own();
-      break;
-  }
-  if (mutation.effect != Mutation::Effect::kNothing) {
-    mutation.outcome.dot = dot;
-  }
+void OkService::announce(Question question) {
+  hub_.answer(question);
 }
 
 void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
@@ -195,8 +179,9 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
   };
   std::vector<Place> places;
   for (const auto& [key, record] : records_) {
-    const auto collection = collection_of(record.state, now_ms_);
-    const Sibling* found = collection ? &*collection : winner(record.state, now_ms_);
+    const State state = record.key.full_state();
+    const auto collection = collection_of(state, now_ms_);
+    const Sibling* found = collection ? &*collection : winner(state, now_ms_);
     const uint64_t cursor = cursor_of(record.slot, record.hash);
     if (found != nullptr && cursor >= request.cursor) {
       places.push_back({cursor, &key, found->type});
@@ -219,7 +204,8 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
 
 void OkService::count_keys(ClientToken token, DatabaseId database) {
   const auto living = std::count_if(records_.begin(), records_.end(), [&](const auto& entry) {
-    return database_of(entry.first) == database && entry.second.state.has_live_sibling(now_ms_);
+    return database_of(entry.first) == database &&
+           entry.second.key.full_state().has_live_sibling(now_ms_);
   });
   client_.number_done(token, static_cast<uint64_t>(living));
 }
@@ -227,7 +213,8 @@ void OkService::count_keys(ClientToken token, DatabaseId database) {
 void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
   std::vector<std::string> keys;
   for (const auto& [key, record] : records_) {
-    if (record.slot == slot && keys.size() < limit && record.state.has_live_sibling(now_ms_)) {
+    if (record.slot == slot && keys.size() < limit &&
+        record.key.full_state().has_live_sibling(now_ms_)) {
       keys.push_back(key);
     }
   }

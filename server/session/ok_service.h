@@ -7,8 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "replication/causal/clock.h"
-#include "replication/types/mutation.h"
+#include <list>
+#include "replication/ports/procedure.h"
+#include "replication/types/staged_key.h"
 #include "server/session/node_service.h"
 
 namespace kindred {
@@ -58,11 +59,6 @@ class OkService final : public NodeService {
     client_.status_done(token, "");
   }
   uint64_t last_save_s() override { return last_save_s_; }
-  uint32_t clock_error_ms() override { return 0; }
-  bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
-               std::string*) override {
-    return false;
-  }
   void change_users(ClientToken token, UserChange change) override;
   void change_keyspaces(ClientToken token, KeyspaceRequest) override {
     client_.status_done(token, "ERR a node of one has no cluster to change");
@@ -77,7 +73,7 @@ class OkService final : public NodeService {
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override { run(hub_); }
   void poll(ClientToken token, Question question) override;
-  void announce(Question) override {}
+  void announce(Question question) override;
   void tell_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script>) override {}
   void tell_script_flush() override {}
@@ -95,27 +91,28 @@ class OkService final : public NodeService {
   void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }
   uint64_t pause_ends_ms() const { return pause_ends_ms_; }
   bool ready() override { return ready_; }
-  bool has_older_members() override { return false; }
   void prefetch(std::span<const KeyRef>) override {}
 
  private:
   struct Record {
     uint16_t slot = 0;
     uint64_t hash = 0;
-    State state;
+    StagedKey key;
   };
+  class Snapshot;
+  struct Queued;
 
+  StagingContext context();
   Outcome carry_out(const Operation& operation);
-  Record& record_of(const KeyRef& key);
-  Outcome modify(Record& record, const Operation& operation);
-  Outcome run_as_one(const Operation& operation);
-  void apply(Record& record, Mutation& mutation);
-  Dot next_dot(const State& state);
+  void run_queue(uint16_t partition);
 
   SessionHub& hub_;
   ServiceClient& client_;  // the hub too
   std::unordered_map<std::string, Record> records_;
-  HybridClock clock_;
+  /// By partition: a running procedure, and the operations that wait for it.
+  std::unordered_map<uint16_t, std::list<std::unique_ptr<Queued>>> queues_;
+  Resolve resolve_ = [](auto&&...) { return false; };
+  Stamp last_stamp_ = 0;
   uint64_t now_ms_ = 1'700'000'000'000;
   uint64_t pause_ends_ms_ = 0;
   uint64_t last_save_s_ = now_ms_ / 1000;

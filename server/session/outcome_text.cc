@@ -2,6 +2,7 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/types/element_commands.h"
+#include "server/session/worker_scripts.h"
 
 namespace kindred {
 
@@ -105,8 +106,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
              " elements, nothing was applied";
     case OutcomeCode::kKeyMoves:
       return "TRYAGAIN the key is being moved for a keyspace's TOGETHER, nothing was applied";
-    case OutcomeCode::kMembersTooOld:
-      return "ERR this command works once all members run this version, nothing was applied";
+    case OutcomeCode::kBusyScript:
+    case OutcomeCode::kBusyFunction:
+      return busy_error(outcome.code == OutcomeCode::kBusyFunction);
     case OutcomeCode::kConflict:
       return "CONFLICT the key has " + std::to_string(outcome.seen) +
              " versions that its keyspace leaves to the application, nothing was applied; DGET "

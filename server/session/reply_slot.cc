@@ -41,8 +41,6 @@ void ReplySlot::reset() {
   flags = 0;
   ready = false;
   suppressed = false;
-  holds_key = false;
-  reach.kind = Reach::Kind::kUnknown;
 }
 
 uint32_t ReplySlots::push() {

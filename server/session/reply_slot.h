@@ -8,9 +8,8 @@
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
-#include "server/session/key_conflicts.h"
 #include "server/session/large_replies.h"
-#include "server/session/reach.h"
+#include "server/session/pipeline_order.h"
 
 namespace kindred {
 
@@ -34,18 +33,15 @@ struct ReplySlot {
   void reset();
 
   const CommandSpec* spec = nullptr;
-  OutcomeRenderer render = nullptr;  // a command of one operation
-  std::unique_ptr<Task> task;        // a command of more
-  int64_t number = 0;                // the handler's note to its renderer
-  uint32_t timeout_ms = 0;           // of the request, for its errors; 0: as configured
-  uint16_t flags = 0;                // another one: bits of the handler's own
-  bool ready = false;                // the reply is written
-  bool suppressed = false;           // CLIENT REPLY OFF or SKIP: runs, says nothing
-  bool holds_key = false;            // counted in KeyConflicts under access and bucket
-  Access access = Access::kPlain;
-  uint8_t bucket = 0;
-  uint32_t script_bytes = 0;  // that a script holds which others may follow
-  Reach reach;
+  OutcomeRenderer render = nullptr;     // a command of one operation
+  std::unique_ptr<Task> replaced_task;  // a procedure that fell back; it owns the arguments
+  std::unique_ptr<Task> task;           // a command of more
+  int64_t number = 0;                   // the handler's note to its renderer
+  uint32_t timeout_ms = 0;              // of the request, for its errors; 0: as configured
+  uint16_t flags = 0;                   // another one: bits of the handler's own
+  bool ready = false;                   // the reply is written
+  bool suppressed = false;              // CLIENT REPLY OFF or SKIP: runs, says nothing
+  PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
   std::string shown;  // the arguments as SLOWLOG shows them, while the command waits
   std::string key;    // where the renderer needs it (contexts are bound to their key)

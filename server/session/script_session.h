@@ -1,66 +1,79 @@
 #pragma once
 
-#include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <span>
-#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/session/session.h"
 
 namespace kindred {
 
-/// Runs the commands of a script one by one, as their handlers do for clients, in the name of the
-/// session that the script is of. What it asks the node is answered to that session's task, which
-/// passes it on. One thread.
+class KeyAccess;
+
+/// Runs the commands of a script or procedure one at a time through their ordinary handlers. It
+/// wraps a session of the hub that has no connection. One thread.
 class ScriptSession {
  public:
-  enum class Of : uint8_t { kLua, kQueue };
-  explicit ScriptSession(SessionHub& hub, Of of = Of::kLua);
-
-  /// A script begins, as the command of `sequence`.
-  void begin(Session& caller, uint32_t sequence, uint64_t now_ms);
-
-  enum class Status : uint8_t {
-    kReplied,  // see reply()
-    kWaits,    // an answer is missing
-    kCannot,   // `keys` can't carry out what it asks
+  struct Setup {
+    std::shared_ptr<const User> user;
+    uint64_t client_id = 0;
+    KeyAccess* keys = nullptr;        // executes the operations; if null, the node does
+    std::function<void()> wake = {};  // called when a reply arrives after run() has returned
   };
-  /// `keys` carries out what it asks; null: the node does.
-  Status run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
-             ActionPerformer* keys);
-  /// The same, unseen by monitors, tracking and counts of calls.
-  Status run_unseen(const CommandSpec& spec, std::span<const std::string_view> args,
-                    RespVersion version, ActionPerformer* keys);
-  /// `handle` stands in for the command's handler. It may reply, but asks nothing of the node.
-  void with_call(const CommandSpec& spec, std::span<const std::string_view> args,
-                 RespVersion version, const std::function<void(Call&)>& handle);
-  /// In place of the caller's, after begin().
-  void select(uint8_t database) { session_.database_ = database; }
-  /// In the database that the script has chosen.
-  KeyRef key(std::string_view name) const { return session_.key(name); }
-  uint8_t database() const { return session_.database(); }
-  /// Good until the next run().
-  std::string_view reply() const { return session_.writer_.view(); }
 
-  // Answers; true once the reply is there.
-  bool operation_done(uint32_t part, Outcome& outcome);
-  bool scan_done(ScanPage& page);
-  bool number_done(uint64_t number);
-  bool keys_done(std::vector<std::string>& keys);
-  bool text_done(std::string& text);
-  bool status_done(std::string& error);
-  bool ring_figures_done(RingFigures& figures);
+  /// `session` comes from SessionHub::open_internal().
+  explicit ScriptSession(Session& session);
+  ~ScriptSession();
+  ScriptSession(const ScriptSession&) = delete;
+  ScriptSession& operator=(const ScriptSession&) = delete;
+
+  void begin(Setup setup);
+  /// Drops an unfinished command. Returns false if the object cannot be reused, because the node
+  /// still owes it an answer.
+  [[nodiscard]] bool end();
+
+  /// Sets the database, and whether Lua calls the following commands.
+  void select(uint8_t database, bool is_of_lua);
+  Session& session() { return session_; }
+
+  /// Starts a command with `handler`. The arguments must stay valid until poll() returns true.
+  void run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
+           CommandHandler handler);
+  /// Retries the operations whose keys were loading. Returns true once, when the reply is complete.
+  [[nodiscard]] bool poll();
+  /// The first operation that waits for its key, or null.
+  const Operation* blocked_operation() const {
+    return blocked_.empty() ? nullptr : &blocked_.front().operation;
+  }
+  /// Valid until the next run().
+  std::string_view reply() const { return session_.writer_.view(); }
+  /// The large strings that reply() omits. Only commands of a procedure have any, and not for Lua.
+  std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
+
+  // The wrapped session calls these.
+  void execute(const Operation& operation, uint32_t part);
+  [[nodiscard]] bool detach_bulk(std::string_view bytes);
+  void note_replied() const;
 
  private:
-  TokenParts token(uint32_t part) const { return {{}, session_.slots_.head(), part}; }
-  uint32_t begin_command(const CommandSpec& spec, RespVersion version, ActionPerformer* keys);
-  bool take_reply();
+  struct Blocked {
+    std::string name;  // the operation's key views it
+    Operation operation;
+    uint32_t part = 0;
+  };
 
-  Session session_;
-  bool is_starting_ = false;  // answers may come within the call that asks
+  ReplySlot& slot() { return session_.slots_.at(session_.slots_.head()); }
+  void deliver(uint32_t part, Outcome& outcome);
+
+  Session& session_;
+  Setup setup_;
+  std::list<Blocked> blocked_;
+  std::vector<DetachedBulk> bulks_;
+  bool is_awaited_ = false;  // poll() has found that the node owes an answer
 };
 
 }  // namespace kindred

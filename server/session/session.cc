@@ -10,6 +10,7 @@
 #include "replication/ring/invariant.h"
 #include "server/session/call.h"
 #include "server/session/hub.h"
+#include "server/session/script_session.h"
 
 namespace kindred {
 
@@ -55,6 +56,7 @@ bool fits_listening(CommandId id) {
 /// Of how many bytes is known only to who has them.
 bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_view> args) {
   switch (spec.id) {
+    case CommandId::kExec:
     case CommandId::kGetdel:
     case CommandId::kGetex:
     case CommandId::kGetset:
@@ -147,9 +149,6 @@ void Session::process() {
   if (document_changes_ != hub_.document_changes()) [[unlikely]] {
     forget_places();
   }
-  if (script_bytes_ != 0) [[unlikely]] {
-    wake_held_script();  // a pause may have ended
-  }
   info_.last_active_ms = hub_.now_ms();
   const auto begin = std::chrono::steady_clock::now();
   stalled_ = !run();
@@ -207,7 +206,7 @@ bool Session::is_held_up() {
   }
   const ReplySlot& last = slots_.at(slots_.head() + slots_.size() - 1);
   return last.task != nullptr && last.spec->waits_for_all && has_effect(*last.spec) &&
-         !last.reach.is_script();
+         last.procedure.bytes == 0;
 }
 
 /// Parses what has been read. False: nothing more for now.
@@ -281,12 +280,6 @@ bool Session::has_room_for_answer(const CommandSpec& spec,
     hub_.wait_for_pause_end(*this);
     return false;
   }
-  const bool meets_script =
-      script_bytes_ != 0 || (spec != nullptr && spec->waits_for_all && runs_script(*spec) &&
-                             !slots_.empty() && !transaction_.queueing());
-  if (meets_script && !may_begin(parsed, args)) [[unlikely]] {
-    return false;
-  }
   if (!refuse(spec, args)) {
     if (transaction_.queueing() && !breaks_queue(spec->id)) {
       queue(*spec, args);
@@ -311,8 +304,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   } else if (transaction_.queueing() && spec->has(CommandFlag::kNoMulti)) {
     reject(spec, error_text::kNotInMulti);
   } else if ((!may_do_everything_ && refuse_access(*spec, args)) ||
-             (is_limited_ && refuse_over_limit(*spec, args)) ||
-             (!hub_.scripts().busy().empty() && refuse_busy(*spec, args))) {
+             (is_limited_ && refuse_over_limit(*spec, args))) {
     return true;
   } else if (only_listens() && !fits_listening(spec->id)) {
     reject(spec, "ERR Can't execute '" + std::string(spec->name) +
@@ -372,14 +364,17 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
 /// False: something in flight is in the way, nothing was done.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
-  // Of a script that is of no queue, may_begin() has decided.
-  if (spec.waits_for_all && !slots_.empty() && (!runs_script(spec) || transaction_.running())) {
-    return false;
-  }
   if (!has_room_for_answer(spec, args)) {
     return false;
   }
-  if (spec.needs_cluster && hub_.is_full_for(*this)) {
+  if (handler == spec.run &&
+      (spec.waits_for_all || spec.keys.first != spec.keys.last || !order_.empty())) {
+    handler = route(spec, args);
+    if (handler == nullptr) {
+      return false;
+    }
+  }
+  if ((spec.needs_cluster || spec.id == CommandId::kExec) && hub_.is_full_for(*this)) {
     hub_.wait_for_room(*this);
     return false;
   }
@@ -387,9 +382,6 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   const bool was_monitored = hub_.is_monitored() && !spec.has(CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
   slots_.at(sequence).started_us = hub_.service().mono_us();
-  if (key != nullptr) {
-    slots_.at(sequence).reach = reach_of(spec, *key);
-  }
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
@@ -445,6 +437,11 @@ void Session::skip_next_reply() {
 
 // --- answers ---
 
+void Session::note_asked() {
+  ++asked_;
+  hub_.note_asked();
+}
+
 template <typename Tell>
 void Session::answered(const TokenParts& token, Tell tell) {
   const uint32_t sequence = slots_.sequence_of(token.slot);
@@ -454,6 +451,9 @@ void Session::answered(const TokenParts& token, Tell tell) {
     const SessionEntry entry(depth_);
     Call call(*this, sequence, {}, nullptr);
     tell(call, slots_.at(sequence));
+  }
+  if (script_ != nullptr && depth_ == 1 && slots_.at(sequence).ready) [[unlikely]] {
+    script_->note_replied();
   }
   if (depth_ == 0 && slots_.at(sequence).ready) {
     note_latency(slots_.at(sequence), {});
@@ -473,14 +473,13 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
     last_written_dot_ = outcome.dot;
   }
   answered(token, [&](Call& call, ReplySlot& slot) {
-    call.note_lookup(outcome);
+    if (slot.procedure.bytes == 0 || slot.replaced_task != nullptr) {
+      call.note_lookup(outcome);
+    }
     if (slot.task != nullptr) {
       slot.task->operation_done(call, token.part, outcome);
       return;
     }
-    require(slot.holds_key, "an operation is answered once");
-    conflicts_.remove(slot.access, slot.bucket);
-    slot.holds_key = false;
     slot.render(call, outcome);
   });
 }
@@ -566,7 +565,7 @@ size_t Session::memory_bytes() const {
   return sizeof(*this) + parser_.capacity_bytes() + waiting_input_.capacity_bytes() +
          writer_.buffer().capacity_bytes() + large_replies_.memory_bytes() + early_bytes_ +
          pushed_.capacity_bytes() + pushed_large_.memory_bytes() + undelivered_bytes_ +
-         slots_.capacity_bytes() + script_bytes_ + batch_.capacity() * sizeof(ParsedRequest) +
+         slots_.capacity_bytes() + order_.bytes() + batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
          listened().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);

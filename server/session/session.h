@@ -18,7 +18,6 @@
 #include "server/session/channels.h"
 #include "server/session/client_memory.h"
 #include "server/session/input_queue.h"
-#include "server/session/key_conflicts.h"
 #include "server/session/large_replies.h"
 #include "server/session/reply_slot.h"
 #include "server/session/token.h"
@@ -29,8 +28,10 @@
 namespace kindred {
 
 class Call;
+class ScriptSession;
 class SessionHub;
 class Users;
+struct Footprint;
 struct RingFigures;
 struct SessionSettings;
 struct Tracker;
@@ -105,10 +106,6 @@ class Session final : private LargeBulkSender {
   std::string_view close_reason() const { return close_reason_; }
   /// Commands not yet answered.
   size_t in_flight() const { return slots_.size(); }
-  /// Whether the command under way came by itself: in no pipeline, and in no transaction.
-  bool has_one_command() const {
-    return slots_.size() == 1 && batch_.size() == 1 && !transaction_.running();
-  }
   size_t memory_bytes() const;
   /// Gives back the memory of empty buffers, unless something is under way.
   void shrink_idle();
@@ -126,6 +123,7 @@ class Session final : private LargeBulkSender {
 
   // --- what commands see ---
 
+  SessionHub& hub() { return hub_; }
   ClientInfo& info() { return info_; }
   const ClientInfo& info() const { return info_; }
   RespVersion resp_version() const { return writer_.version(); }
@@ -138,6 +136,7 @@ class Session final : private LargeBulkSender {
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
   const User& user() const { return *user_; }
+  const std::shared_ptr<const User>& shared_user() const { return user_; }
   /// Whether the client has to log in before anything else. (Once logged in, it stays so.)
   bool login_needed() const;
   void log_in(std::shared_ptr<const User> user);
@@ -156,9 +155,11 @@ class Session final : private LargeBulkSender {
   void log_script_refusal(const Refusal& refusal, const CommandSpec& spec,
                           std::span<const std::string_view> args);
   /// Whether it runs a script's commands, which wait for no keys.
-  bool is_of_script() const { return caller_ != nullptr; }
+  bool is_of_script() const { return script_ != nullptr; }
   /// The same, and not of a queue that runs as a script does.
   bool is_of_lua() const { return is_of_lua_; }
+  /// Whether its commands are part of an atomic procedure.
+  bool is_in_procedure() const { return is_in_procedure_; }
   Watches& watches() { return watches_; }
   /// The client is gone.
   bool is_closed() const { return closed_; }
@@ -170,9 +171,6 @@ class Session final : private LargeBulkSender {
       changed();
     }
   }
-  /// Lets the queued commands on keys tell what they come to, and does nothing else. False where
-  /// one of them can't be carried out with others in one operation.
-  [[nodiscard]] bool record_transaction(std::vector<TransactionProgram::Action>* actions);
   enum class ReplyMode : uint8_t { kOn, kOff };
   void set_reply_mode(ReplyMode mode) { reply_mode_ = mode; }
   /// The next command runs without a word.
@@ -188,23 +186,16 @@ class Session final : private LargeBulkSender {
   /// A write is asked for under `token`. `key` must hold until the session's step ends: of a whole
   /// pipeline one copy is made.
   void note_write(const KeyRef& key, const TokenParts& token) {
-    if (caller_ != nullptr) {
-      caller_->note_script_write(key, token);
-      return;
-    }
+    last_write_order_ = next_write_order();
     newly_written_key_ = key.key;
     last_written_database_ = key.database;
     last_write_ = token;
     last_written_dot_ = Dot{};
   }
-  /// Another client's request has made this one's write with its own.
-  void note_shared_write(const KeyRef& key, const Dot& dot) {
-    forget_last_write();
-    last_written_key_.assign(key.key);
-    last_written_database_ = key.database;
-    last_written_dot_ = dot;
-  }
-  bool is_last_write(ClientToken token) const { return last_write_ == TokenParts::unpack(token); }
+  /// Numbers the commands that may write, in the order in which they start.
+  uint64_t next_write_order() { return ++write_order_; }
+  /// Records a procedure's last write, unless a later command has written.
+  void note_finished_write(uint64_t order, const KeyName& key, const Dot& dot);
   void forget_last_write() {
     newly_written_key_ = {};
     last_written_key_.clear();
@@ -212,23 +203,15 @@ class Session final : private LargeBulkSender {
     last_written_dot_ = Dot{};
   }
 
-  // A script among the other commands of its connection; `sequence` is its own.
   bool is_first(uint32_t sequence) const { return sequence == slots_.head(); }
-  /// As it starts. True: later commands may begin before it ends, so it must copy `args`, and tell
-  /// by the following calls what it does. `own_bytes`: the memory that it takes beside them.
-  [[nodiscard]] bool let_others_follow(uint32_t sequence, std::span<const std::string_view> args,
-                                       size_t own_bytes);
-  /// Whether no earlier command is in its way, on the keys that it names, or on any of their
-  /// partition.
-  [[nodiscard]] bool script_may_run(uint32_t sequence, bool uses_more_keys) const;
-  void note_script_runs(uint32_t sequence);
-  void note_script_writes(uint32_t sequence, bool uses_more_keys);
-  /// True: it is the first, and no later command begins until it ends.
-  [[nodiscard]] bool let_script_go_alone(uint32_t sequence);
-  /// It is answered by number_done() once it is the first, and clients are not paused.
-  void hold_script(uint32_t sequence) {
-    slots_.at(sequence).reach.kind = Reach::Kind::kAwaitsAlone;
-  }
+  PipelineOrder& order() { return order_; }
+  /// Calls number_done() on the command's task in the next turn.
+  void wake_task(uint32_t sequence);
+  /// Whether MONITOR or CLIENT TRACKING needs to see each of its commands.
+  bool is_observed() const;
+  /// Reports a command that one of its scripts called to monitors, tracking and the ACL log.
+  void note_script_call(const CommandSpec& spec, std::span<const std::string_view> args,
+                        uint8_t database, bool is_denied);
 
   /// The command under way waits for keys, and is told what happens until it has replied. (Its task
   /// owns the waiter.)
@@ -304,26 +287,16 @@ class Session final : private LargeBulkSender {
   };
 
   TokenParts token_of(uint32_t sequence, uint32_t part) const {
-    return caller_ != nullptr ? caller_->token_of(caller_sequence_, part)
-                              : TokenParts{id_, sequence & (kSlotsMax - 1), part};
+    return {id_, sequence & (kSlotsMax - 1), part};
   }
   void note_asked();
-  void note_script_write(const KeyRef& key, const TokenParts& token);
   bool run();
   bool arguments_are_held();
   bool is_held_up();
-  /// Of a command that is no script.
-  static Reach reach_of(const CommandSpec& spec, const KeyRef& first_key) {
-    const bool has_one_key = !spec.waits_for_all && spec.keys.first == spec.keys.last &&
-                             !spec.keys.flags.has(KeyFlag::kNotKey);
-    return {has_one_key ? Reach::Kind::kOneKey : Reach::Kind::kUnknown, false, first_key.partition,
-            first_key.hash};
-  }
-  Reach reach_of_script(const CommandSpec& spec, std::span<const std::string_view> args) const;
-  bool may_overlap_earlier(uint32_t sequence, const Reach& reach) const;
-  bool may_begin(const ParsedRequest& parsed, std::span<const std::string_view> args) const;
-  bool lets_scripts_overlap() const;
-  void wake_held_script();
+  CommandHandler route(const CommandSpec& spec, std::span<const std::string_view> args);
+  bool may_pipeline(const Footprint& footprint) const;
+  bool may_pipeline_script_or_exec(const CommandSpec& spec,
+                                   std::span<const std::string_view> args) const;
   void forget_places();
   bool run_transaction();
   void end_transaction();
@@ -349,7 +322,6 @@ class Session final : private LargeBulkSender {
   bool refuse(const CommandSpec* spec, std::span<const std::string_view> args);
   bool refuse_in_transaction(const CommandSpec& spec, std::span<const std::string_view> args);
   bool refuse_access(const CommandSpec& spec, std::span<const std::string_view> args);
-  bool refuse_busy(const CommandSpec& spec, std::span<const std::string_view> args);
   bool refuse_over_limit(const CommandSpec& spec, std::span<const std::string_view> args);
   void log_refusal(const Refusal& refusal, const CommandSpec& spec,
                    std::span<const std::string_view> args);
@@ -420,16 +392,16 @@ class Session final : private LargeBulkSender {
   size_t undelivered_bytes_ = 0;
   ClientMemory::Share counted_;  // in the hubs' sum
   ReplySlots slots_;
-  KeyConflicts conflicts_;
-  size_t script_bytes_ = 0;        // of all slots; 0: no script is under way that others may follow
-  uint64_t document_changes_ = 0;  // the hub's count that the slots' Reach goes by
+  PipelineOrder order_;
+  uint64_t document_changes_ = 0;  // the hub's count when keys were last mapped to partitions
+  bool has_stale_routes_ = false;  // commands from before that may be in flight
   uint32_t asked_ = 0;             // questions to the service not yet answered
   Waiter* waiter_ = nullptr;
   uint64_t awaits_ms_ = 0;  // SessionHub::await_time()
 
-  // Of a script's session, which asks in the name of another one (ScriptSession).
-  Session* caller_ = nullptr;
-  uint32_t caller_sequence_ = 0;
+  // These are set in an internal session, which runs the commands of scripts and procedures.
+  ScriptSession* script_ = nullptr;  // invalid once the session is closed
+  bool is_in_procedure_ = false;
   bool is_of_lua_ = false;
   uint64_t script_began_ms_ = 0;
 
@@ -446,6 +418,8 @@ class Session final : private LargeBulkSender {
   std::string_view newly_written_key_;  // to be kept before the step ends
   std::optional<TokenParts> last_write_;
   Dot last_written_dot_;
+  uint64_t write_order_ = 0;
+  uint64_t last_write_order_ = 0;
   std::string close_reason_;
   uint16_t depth_ = 0;  // of nested entries: replies move to the output when the outermost ends
   ReplyMode reply_mode_ = ReplyMode::kOn;

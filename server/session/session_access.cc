@@ -1,7 +1,6 @@
 // Who a session speaks for, and what that user may do.
 #include <algorithm>
 
-#include "protocol/command/introspection.h"
 #include "server/session/client_list.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
@@ -197,30 +196,6 @@ void Session::release_hold() {
   is_held_ = false;
   hub_.note_stall_ended(*this);
   changed();
-}
-
-/// What changes a slow script's keys makes it begin again.
-bool Session::refuse_busy(const CommandSpec& spec, std::span<const std::string_view> args) {
-  const WorkerScripts::Busy* met = nullptr;
-  const auto look_at = [&](const CommandSpec& command, const auto& words) {
-    for_each_key(command, words, [&](size_t index) {
-      const uint16_t partition = key(words[index]).partition;
-      for (const WorkerScripts::Busy& busy : hub_.scripts().busy()) {
-        met = is_on_keys(command) && busy.database == database_ && busy.partition == partition
-                  ? &busy
-                  : met;
-      }
-    });
-  };
-  if (spec.id == CommandId::kExec) {
-    transaction_.for_each(look_at);
-  } else if (!spec.has(CommandFlag::kAllowBusy)) {
-    look_at(spec, args);
-  }
-  if (met != nullptr) {
-    reject(&spec, busy_error(met->is_function));
-  }
-  return met != nullptr;
 }
 
 }  // namespace kindred

@@ -15,9 +15,6 @@ constexpr size_t kRequestsPerTurn = 1024;
 void Session::commit(size_t size) {
   ++hub_.stats().reads;
   hub_.stats().bytes_received += size;
-  if (script_bytes_ != 0) [[unlikely]] {
-    hub_.scripts().waves().hurry();
-  }
   if (!reads_ahead()) {
     parser_.commit(size);
     return;

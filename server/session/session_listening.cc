@@ -72,8 +72,8 @@ std::optional<uint32_t> Session::last_reply_about_keys() {
 }
 
 void Session::show_to_monitors(const CommandSpec& spec, std::span<const std::string_view> args) {
-  const std::string_view from = is_of_script() ? std::string_view("lua") : info_.peer_address;
-  hub_.show_to_monitors(monitor_line(hub_.now_ms(), database_, from, shown_args(spec, args)));
+  hub_.show_to_monitors(
+      monitor_line(hub_.now_ms(), database_, info_.peer_address, shown_args(spec, args)));
 }
 
 }  // namespace kindred

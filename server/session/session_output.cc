@@ -4,7 +4,9 @@
 
 #include "replication/ring/invariant.h"
 #include "server/session/hub.h"
+#include "server/session/script_session.h"
 #include "server/session/session.h"
+#include "server/session/task.h"
 
 namespace kindred {
 
@@ -27,7 +29,10 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
 /// Not where it would keep much more alive than itself, unless a copy would hold others up.
 bool Session::take_bulk(std::string_view bytes) {
   const bool is_reply = reply_open_ && pushes_large_to_ == nullptr;
-  if (is_of_script() || (!is_reply && pushes_large_to_ == nullptr)) {
+  if (is_of_script()) {
+    return script_->detach_bulk(bytes);
+  }
+  if (!is_reply && pushes_large_to_ == nullptr) {
     return false;
   }
   if (is_reply && (slots_.at(open_sequence_).suppressed || killed_ || closed_)) {
@@ -83,7 +88,12 @@ void Session::flush_ready() {
       keep_last_written_key();  // the task may own it
       end_waiter();
       reads_on_ = false;
-      script_bytes_ -= std::exchange(slots_.at(slots_.head()).script_bytes, 0);
+    }
+    if (ReplySlot& slot = slots_.at(slots_.head()); slot.procedure.bytes != 0) [[unlikely]] {
+      keep_last_written_key();
+      order_.remove(slot.procedure);
+      slot.task.reset();
+      slot.replaced_task.reset();
     }
     const std::string_view early = slots_.at(slots_.head()).early.view();
     early_bytes_ -= early.size();
@@ -94,8 +104,8 @@ void Session::flush_ready() {
     writer_.raw(early);
     slots_.pop();
   }
-  if (script_bytes_ != 0) [[unlikely]] {
-    wake_held_script();
+  if (!order_.empty() && std::exchange(slots_.at(slots_.head()).procedure.awaits_head, false)) {
+    wake_task(slots_.head());
   }
   flush_pushed();
   check_output_limit();

@@ -11,6 +11,7 @@
 #include "server/session/call.h"
 #include "server/session/hub.h"
 #include "server/session/monitor.h"
+#include "server/session/procedure_effects.h"
 #include "server/session/session.h"
 #include "server/session/task.h"
 
@@ -44,35 +45,7 @@ uint8_t database_written(const CommandSpec& spec, std::span<const std::string_vi
   return number && *number >= 0 && *number < kDatabases ? static_cast<uint8_t>(*number) : selected;
 }
 
-void tell_drafted_reply(Call& call) {
-  call.reply().raw(call.session().transaction().next_reply());
-}
-
 }  // namespace
-
-bool Session::record_transaction(std::vector<TransactionProgram::Action>* actions) {
-  const uint8_t database = database_;
-  transaction_.record_to(actions);
-  for (; !transaction_.at_end() && !transaction_.record_spoilt(); transaction_.advance()) {
-    const CommandSpec& spec = transaction_.next_spec();
-    if ((!is_on_keys(spec) && spec.id != CommandId::kSelect) ||
-        transaction_.next_refusal().denial != Denial::kNone) {
-      continue;
-    }
-    const uint32_t sequence = push_slot(&spec);
-    slots_.at(sequence).suppressed = true;
-    {
-      Call call(*this, sequence, transaction_.next_args(), nullptr);
-      spec.run(call);
-    }
-    slots_.unpush();
-  }
-  transaction_.record_to(nullptr);
-  if (database_ != database) {
-    select(database);
-  }
-  return !transaction_.record_spoilt();
-}
 
 /// Sends the queue like a pipeline. Commands on keys overlap unless they share one. Any other waits
 /// for those before it and is waited for, as what it does may be seen beside any key. False: wait.
@@ -111,11 +84,11 @@ bool Session::run_transaction() {
     transaction_.advance();
     return true;
   }
-  if (may_wake(spec) && !transaction_.has_answer() && transaction_.next_reply().empty()) {
+  const bool has_run = transaction_.next_result().reply.size() != 0;
+  if (may_wake(spec) && !has_run) {
     hold_wakes(spec, args);
   }
-  if (!execute(spec, args, nullptr,
-               transaction_.next_reply().empty() ? spec.run : tell_drafted_reply)) {
+  if (!execute(spec, args, nullptr, has_run ? ReplayTask::run_queued : spec.run)) {
     return false;
   }
   ++turn_requests_;
@@ -171,7 +144,7 @@ bool Session::must_finish() {
   if (transaction_.running()) {
     return true;
   }
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
+  for (uint32_t i = 0; i < slots_.size() && !is_of_script(); ++i) {
     const ReplySlot& slot = slots_.at(slots_.head() + i);
     if (slot.task != nullptr && !slot.ready &&
         (slot.spec->has(CommandFlag::kWrite) || slot.spec->id == CommandId::kExec ||

@@ -46,7 +46,6 @@ struct SessionSettings {
   size_t slow_log_length_max = 128;
   uint32_t request_timeout_ms = 1000;  // as configured, for the texts of errors
   uint32_t busy_script_ms = 5000;      // from when SCRIPT KILL ends a script
-  size_t siblings_max = SIZE_MAX;
   /// Operations of all sessions waiting for answers: enough to fill a batch of the engine, few
   /// enough to be answered long before they time out, however many clients pipeline.
   size_t operations_max = 1024;

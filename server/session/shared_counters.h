@@ -4,11 +4,10 @@
 #include <cstdint>
 
 #include "server/session/client_memory.h"
-#include "server/session/script_turns.h"
 
 namespace kindred {
 
-/// What the session hubs of a node count together, and whose turn it is. Any thread.
+/// What the session hubs of a node count together. Any thread.
 struct SharedCounters {
   std::atomic<uint64_t> clients{0};        // the last client's id
   std::atomic<uint64_t> slow_commands{0};  // the next one's id
@@ -17,7 +16,6 @@ struct SharedCounters {
   std::atomic<uint64_t> tracked_keys{0};    // a long one counts as several
   std::atomic<uint32_t> wanted_changes{0};  // by any node: see kWantChangedKeys
   ClientMemory client_memory;
-  ScriptTurns script_turns;
 };
 
 }  // namespace kindred

@@ -56,7 +56,7 @@ void SessionStats::add(const SessionStats& other) {
   connections_received += other.connections_received;
   exec_not_isolated += other.exec_not_isolated;
   scripts_not_isolated += other.scripts_not_isolated;
-  scripts_in_waves += other.scripts_in_waves;
+  commands_not_isolated += other.commands_not_isolated;
   evicted_clients += other.evicted_clients;
   reads += other.reads;
   writes += other.writes;

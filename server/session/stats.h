@@ -98,10 +98,10 @@ struct SessionStats {
   std::vector<Error> errors;
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
-  uint64_t exec_not_isolated = 0;     // EXECs with several commands on keys, sent like a pipeline
-  uint64_t scripts_in_waves = 0;      // that waited to begin with others
-  uint64_t scripts_not_isolated = 0;  // that ran command after command
-  uint64_t evicted_clients = 0;       // let go for maxmemory-clients
+  uint64_t exec_not_isolated = 0;      // EXECs with several commands on keys, sent like a pipeline
+  uint64_t commands_not_isolated = 0;  // commands on one partition that ran key by key
+  uint64_t scripts_not_isolated = 0;   // that ran command after command
+  uint64_t evicted_clients = 0;        // let go for maxmemory-clients
   uint64_t bytes_received = 0;
   uint64_t bytes_sent = 0;
   uint64_t reads = 0;  // of sockets

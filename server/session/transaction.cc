@@ -1,7 +1,6 @@
 #include "server/session/transaction.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 namespace kindred {
@@ -83,52 +82,11 @@ void Transaction::check_access(const User& user) {
   }
 }
 
-void Transaction::record(const Operation& operation, TransactionProgram::Link link) {
-  if (runs_at_once()) {
-    answers_.push_back(runner_->run({0, operation, link}));
-    return;
-  }
-  record_->push_back({0, operation, link});
-  record_->back().operation.value.own();
-}
-
-void Transaction::set_drafted(std::vector<Drafted> drafted) {
-  std::vector<Queued> queued = std::exchange(commands_, {});
-  answers_.clear();
-  next_answer_ = 0;
-  const auto add = [this](Queued command) {
-    command.answers_end = answers_.size();
-    effects_end_ = has_effect(*command.spec) ? commands_.size() + 1 : effects_end_;
-    commands_.push_back(std::move(command));
-  };
-  for (size_t i = 0; i < queued.size(); ++i) {
-    queued[i].reply = std::move(drafted[i].reply);
-    std::ranges::move(drafted[i].answers, std::back_inserter(answers_));
-    add(std::move(queued[i]));
-    for (Publication& publication : drafted[i].publications) {
-      const std::vector<std::string_view> args(publication.args.begin(), publication.args.end());
-      Queued command = make_queued(*publication.spec, args);
-      command.is_silent = true;
-      add(std::move(command));
-    }
-  }
-}
-
-void Transaction::run_at_once(ActionPerformer* runner) {
-  runner_ = runner;
-  spoilt_ = false;
-  answers_.clear();
-  next_answer_ = 0;
-}
-
-/// Answers that a command did not take are none of the next one's.
-void Transaction::advance() {
-  Queued& queued = commands_[next_];
-  if (recording()) {
-    queued.answers_end = record_->size();
-  }
-  next_answer_ = queued.answers_end;
-  ++next_;
+bool Transaction::is_self_contained() const {
+  return std::ranges::all_of(commands_, [](const Queued& queued) {
+    return (is_on_keys(*queued.spec) || queued.spec->id == CommandId::kPublish) &&
+           !is_on_versions(*queued.spec) && queued.refusal.denial == Denial::kNone;
+  });
 }
 
 }  // namespace kindred

@@ -3,17 +3,30 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/lua/script_bugs.h"
+#include "protocol/resp/number.h"
+#include "server/lua/runner.h"
+#include "server/session/command_runner.h"
 #include "server/session/hub.h"
 #include "server/session/script_session.h"
-#include "server/session/token.h"
 
 namespace kindred {
 
 namespace {
 
-bool are_of_one_client(ClientToken a, ClientToken b) {
-  return TokenParts::unpack(a).session == TokenParts::unpack(b).session;
+constexpr size_t kCompletedRequestsMax = 16'384;
+constexpr size_t kFreeSessionsMax = 256;
+constexpr size_t kCachedUsersMax = 256;
+constexpr size_t kProfiledScriptsMax = 10'000;
+
+uint64_t script_identity(const ScriptRequest& script) {
+  const std::hash<std::string_view> hash;
+  return hash(script.sha) ^ hash(script.function);
+}
+
+/// Many scripts publish only in some of their runs.
+bool mentions_publish(std::string_view text) {
+  return text.find("publish") != std::string_view::npos ||
+         text.find("PUBLISH") != std::string_view::npos;
 }
 
 }  // namespace
@@ -23,7 +36,8 @@ WorkerScripts::WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store
     : hub_(hub),
       store_(std::move(store)),
       libraries_(std::move(libraries)),
-      engine_(std::move(log)) {}
+      engine_(std::move(log)),
+      last_request_id_(hub.random() | 1) {}
 
 WorkerScripts::~WorkerScripts() = default;
 
@@ -36,106 +50,115 @@ const std::string& WorkerScripts::sha_of(std::string_view body) {
   return last_sha_;
 }
 
-void WorkerScripts::note_writer(const std::string& id) {
-  constexpr size_t kWritersMax = 10'000;
-  if (writers_.size() == kWritersMax) {
-    writers_.clear();
+ScriptRunner* WorkerScripts::take_runner() {
+  if (free_runners_.empty()) {
+    return engine_.make_runner();
   }
-  writers_.insert(id);
+  ScriptRunner* const runner = free_runners_.back();
+  free_runners_.pop_back();
+  return runner;
 }
 
-void WorkerScripts::begin_busy(const Busy& busy) {
-  if (std::ranges::find(busy_, busy) != busy_.end()) {
-    return;
+void WorkerScripts::give_back(ScriptRunner* runner) {
+  runner->finish();
+  engine_.clean(*runner);
+  free_runners_.push_back(runner);
+}
+
+std::unique_ptr<ScriptSession> WorkerScripts::take_session() {
+  if (free_sessions_.empty()) {
+    Session* const internal = hub_.open_internal();
+    return internal != nullptr ? std::make_unique<ScriptSession>(*internal) : nullptr;
   }
-  busy_.push_back(busy);
-  hub_.service().run_at_hubs([own = &hub_, busy](SessionHub& hub) {
-    if (&hub != own) {
-      hub.scripts().busy_.push_back(busy);
+  std::unique_ptr<ScriptSession> session = std::move(free_sessions_.back());
+  free_sessions_.pop_back();
+  return session;
+}
+
+void WorkerScripts::give_back(std::unique_ptr<ScriptSession> session) {
+  if (session->end() && free_sessions_.size() < kFreeSessionsMax) {
+    free_sessions_.push_back(std::move(session));
+  }
+}
+
+const std::string& WorkerScripts::rules_of(const std::shared_ptr<const User>& user) {
+  if (rules_.size() > kCachedUsersMax) {
+    rules_.clear();
+  }
+  const auto [entry, is_new] = rules_.try_emplace(user);
+  if (is_new && !user->may_do_everything()) {
+    User without_passwords = *user;
+    without_passwords.set_only_password("");
+    entry->second = without_passwords.rules_text();
+  }
+  return entry->second;
+}
+
+std::shared_ptr<const User> WorkerScripts::user_with(const std::string& rules) {
+  if (users_.size() > kCachedUsersMax) {
+    users_.clear();
+  }
+  std::shared_ptr<const User>& user = users_[rules];
+  if (user == nullptr) {
+    user = rules.empty() ? Users().find(kDefaultUser)
+                         : with_committed({}, {{"caller", rules}}).find("caller");
+  }
+  return user;
+}
+
+bool WorkerScripts::is_confined(const ScriptRequest& script) const {
+  const auto found = confined_.find(script_identity(script));
+  return found != confined_.end() && found->second;
+}
+
+void WorkerScripts::note_confined(const ScriptRequest& script, bool is_confined) {
+  if (confined_.size() > kProfiledScriptsMax) {
+    confined_.clear();
+  }
+  const auto [entry, is_new] = confined_.try_emplace(script_identity(script), true);
+  entry->second &= is_confined && !(is_new && mentions_publish(script.body));
+}
+
+void WorkerScripts::set_completed(uint64_t id, bool is_completed) {
+  completed_.resize(kCompletedRequestsMax);
+  completed_[id / 2 % kCompletedRequestsMax] = is_completed ? id : 0;
+}
+
+bool WorkerScripts::has_completed(uint64_t id) const {
+  return !completed_.empty() && completed_[id / 2 % kCompletedRequestsMax] == id;
+}
+
+void WorkerScripts::answer_leader(const Question& question) {
+  const auto running_ms = static_cast<uint64_t>(parse_int64(question.words[0]).value_or(0));
+  for (ScriptCaller& caller : callers_) {
+    if (caller.request_id() == question.number) {
+      return hub_.service().announce({.kind = Question::Kind::kScriptVerdict,
+                                      .words = {std::string(caller.abort_reason(running_ms))},
+                                      .number = question.number});
     }
-  });
-}
-
-void WorkerScripts::end_busy(uint64_t client_id, std::optional<uint32_t> sequence) {
-  const auto has_ended = [client_id, sequence](const Busy& busy) {
-    return busy.client_id == client_id && busy.sequence == sequence.value_or(busy.sequence);
-  };
-  if (std::erase_if(busy_, has_ended) == 0) {
-    return;
   }
-  hub_.service().run_at_hubs([own = &hub_, has_ended](SessionHub& hub) {
-    if (&hub != own) {
-      std::erase_if(hub.scripts().busy_, has_ended);
-    }
-  });
 }
 
-WorkerScripts::Place* WorkerScripts::take_place() {
-  if (!free_places_.empty()) {
-    Place* const place = free_places_.back();
-    free_places_.pop_back();
-    return place;
+Tally WorkerScripts::answer(const Question& question) {
+  Tally tally;
+  if (question.kind == Question::Kind::kScriptRuns) {
+    answer_leader(question);
   }
-  ScriptRunner* const runner = engine_.make_runner();
-  if (runner == nullptr) {
-    return nullptr;
-  }
-  places_.push_back(std::make_unique<Place>(Place{runner, std::make_unique<ScriptSession>(hub_)}));
-  return places_.back().get();
-}
-
-void WorkerScripts::give_back(Place* place) {
-  engine_.clean(*place->runner);
-  free_places_.push_back(place);
-}
-
-bool WorkerScripts::enter_line(uint64_t key_hash, ClientToken token, RunningScript* script) {
-  Line& line = lines_[key_hash];
-  line.push_back({token, hub_.service().mono_us(), script});
-  return line.size() == 1;
-}
-
-bool WorkerScripts::has_turn(uint64_t key_hash, ClientToken token) const {
-  const auto found = lines_.find(key_hash);
-  return found != lines_.end() && found->second.front().token == token;
-}
-
-void WorkerScripts::end_long_waits(uint64_t key_hash) {
-  constexpr uint64_t kWaitUsMax = 5'000'000;
-  Line& line = lines_.at(key_hash);
-  const uint64_t now_us = hub_.service().mono_us();
-  for (auto next = line.begin() + 1; next != line.end() && now_us - next->since_us > kWaitUsMax;) {
-    if (are_of_one_client(next->token, line.front().token)) {
-      ++next;  // it would wait as long if it had not been read yet
-    } else {
-      hub_.answer_next_turn(next->token);
-      next = line.erase(next);
+  for (CommandRunner* const runner : running_) {
+    if (question.kind == Question::Kind::kScriptVerdict &&
+        runner->request_id() == question.number) {
+      runner->take_verdict(question.words[0]);
+    } else if (question.kind == Question::Kind::kBusyFunctions && runner->is_busy() &&
+               runner->is_function()) {
+      tally[runner->describe()] = runner->running_ms();
+    } else if (question.kind == Question::Kind::kKillScripts && runner->is_busy()) {
+      const bool is_meant = runner->is_function() == (question.number != 0);
+      ++tally[!is_meant        ? kill_result::kOtherKind
+              : runner->kill() ? kill_result::kKilled
+                               : kill_result::kUnkillable];
     }
   }
-}
-
-void WorkerScripts::leave_line(uint64_t key_hash, ClientToken token) {
-  const auto found = lines_.find(key_hash);
-  if (found == lines_.end()) {
-    return;
-  }
-  Line& line = found->second;
-  const bool had_turn = line.front().token == token;
-  if (const auto own = std::ranges::find(line, token, &Waiting::token); own != line.end()) {
-    line.erase(own);
-  }
-  if (line.empty()) {
-    lines_.erase(found);
-  } else if (had_turn) {
-    // Clients take turns, however many scripts each has sent.
-    auto moved = std::stable_partition(line.begin(), line.end(), [token](const Waiting& one) {
-      return !are_of_one_client(one.token, token) || KINDRED_SCRIPT_BUG(pipeline_keeps_its_turn);
-    });
-    for (; moved != line.end(); ++moved) {
-      moved->since_us = hub_.service().mono_us();
-    }
-    hub_.answer_next_turn(line.front().token);
-  }
+  return tally;
 }
 
 }  // namespace kindred

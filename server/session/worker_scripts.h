@@ -1,48 +1,41 @@
 #pragma once
 
-#include <boost/container/small_vector.hpp>
+#include <boost/intrusive/list.hpp>
 #include <cstdint>
+#include <map>
 #include <memory>
-#include <optional>
 #include <string>
-#include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
-#include "replication/ports/ports.h"
 #include "server/lua/engine.h"
 #include "server/lua/script_store.h"
-#include "server/session/script_waves.h"
+#include "server/news/question.h"
 
 namespace kindred {
 
+class CommandRunner;
 class LibraryStore;
-class ReplyWriter;
 class ScriptSession;
 class SessionHub;
+class User;
+struct ScriptRequest;
 
-/// What commands are told that such a script is in the way of.
 inline std::string busy_error(bool is_function) {
   return std::string("BUSY Redis is busy running a script. You can only call ") +
          (is_function ? "FUNCTION" : "SCRIPT") + " KILL or SHUTDOWN NOSAVE.";
 }
 
-/// A script under way, as others see it.
-class RunningScript {
+/// A client's command that waits for a script, which may run at another node.
+class ScriptCaller : public boost::intrusive::list_base_hook<
+                         boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
  public:
-  virtual ~RunningScript() = default;
-  virtual uint64_t began_us() const = 0;
-  virtual bool is_function() const = 0;
-  /// Its name and the command that runs it.
-  virtual void describe(ReplyWriter& reply) const = 0;
-  /// It has written what others may have seen.
-  virtual bool has_written() const = 0;
-  /// It ends by an error before its next instruction.
-  virtual void kill() = 0;
+  virtual ~ScriptCaller() = default;
+  virtual uint64_t request_id() const = 0;
+  /// Why a script that has run for `running_ms` should be aborted. Empty if it should continue.
+  virtual std::string_view abort_reason(uint64_t running_ms) = 0;
 };
 
-/// What the scripts of a worker share: Lua, places to run in, and lines for keys that several want.
-/// One thread.
+/// The state that the scripts and procedures of one worker share. One thread.
 class WorkerScripts {
  public:
   WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store,
@@ -54,77 +47,52 @@ class WorkerScripts {
   ScriptStore& store() { return *store_; }
   LibraryStore& libraries() { return *libraries_; }
   ScriptEngine& engine() { return engine_; }
-  ScriptWaves& waves() { return waves_; }
-
-  /// sha1_hex(), which is spared where the text is that of the last call. Good until the next one.
+  /// Returns sha1_hex(body), and caches the last result. It is valid until the next call.
   const std::string& sha_of(std::string_view body);
 
-  struct Place {
-    ScriptRunner* runner = nullptr;
-    std::unique_ptr<ScriptSession> session;
-  };
-  /// Null where as many are taken as there may be.
-  [[nodiscard]] Place* take_place();
-  void give_back(Place* place);
+  /// These return null if the worker's limit is reached.
+  [[nodiscard]] ScriptRunner* take_runner();
+  [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
+  /// These end whatever still runs.
+  void give_back(ScriptRunner* runner);
+  void give_back(std::unique_ptr<ScriptSession> session);
 
-  /// Scripts that begin with the same key take turns, as they would only disturb each other. True:
-  /// it is the caller's; else it is when `token` is answered.
-  [[nodiscard]] bool enter_line(uint64_t key_hash, ClientToken token, RunningScript* script);
-  struct Waiting {
-    ClientToken token = 0;
-    uint64_t since_us = 0;
-    RunningScript* script = nullptr;
-  };
-  using Line = boost::container::small_vector<Waiting, 1>;
-  /// Of one who is in it. The first has its turn.
-  const Line& line(uint64_t key_hash) const { return lines_.at(key_hash); }
-  size_t line_length(uint64_t key_hash) const {
-    const auto found = lines_.find(key_hash);
-    return found == lines_.end() ? 0 : found->second.size();
-  }
-  [[nodiscard]] bool has_turn(uint64_t key_hash, ClientToken token) const;
-  /// Those who have waited for long leave the line, and are answered. Called by who has the turn.
-  void end_long_waits(uint64_t key_hash);
-  /// Of one that has, or awaits, its turn. Does nothing for one that has left. After its turn, the
-  /// scripts that its client has sent behind it go to the end of the line.
-  void leave_line(uint64_t key_hash, ClientToken token);
+  /// Converts between a user and ProcedureRequest::user_rules. Malformed rules permit nothing.
+  const std::string& rules_of(const std::shared_ptr<const User>& user);
+  std::shared_ptr<const User> user_with(const std::string& rules);
 
-  /// Whether a script has written, so that it will most likely do so again. `id`: its sha, or what
-  /// names a function.
-  [[nodiscard]] bool is_writer(const std::string& id) const { return writers_.contains(id); }
-  void note_writer(const std::string& id);
+  /// Whether the script has run for this worker's clients, and ProcedureResult::is_confined always
+  /// held.
+  bool is_confined(const ScriptRequest& script) const;
+  void note_confined(const ScriptRequest& script, bool is_confined);
 
-  /// A partition whose script, at any worker of the node, runs beyond busy-reply-threshold.
-  struct Busy {
-    uint64_t client_id = 0;
-    uint8_t database = 0;
-    uint16_t partition = 0;
-    bool is_function = false;
-    uint32_t sequence = 0;  // of the script, among its client's commands
-    friend bool operator==(const Busy&, const Busy&) = default;
-  };
-  std::vector<Busy>& busy() { return busy_; }
-  /// Here at once, and soon at the other workers.
-  void begin_busy(const Busy& busy);
-  /// The same. Without `sequence`: of all scripts of that client.
-  void end_busy(uint64_t client_id, std::optional<uint32_t> sequence);
+  uint64_t next_request_id() { return last_request_id_ += 2; }
+  /// A leader remembers recent requests for ProcedureRequest::predecessor. Forgetting one is safe.
+  void set_completed(uint64_t id, bool is_completed);
+  bool has_completed(uint64_t id) const;
 
-  void note_running(RunningScript* script) { running_.push_back(script); }
-  void note_ended(RunningScript* script) { std::erase(running_, script); }
-  const std::vector<RunningScript*>& running() const { return running_; }
+  void add_caller(ScriptCaller& caller) { callers_.push_back(caller); }
+  void note_running(CommandRunner* runner) { running_.push_back(runner); }
+  void note_ended(CommandRunner* runner) { std::erase(running_, runner); }
+  /// Answers the questions about running scripts.
+  Tally answer(const Question& question);
 
  private:
+  void answer_leader(const Question& question);
+
   SessionHub& hub_;
   std::shared_ptr<ScriptStore> store_;
   std::shared_ptr<LibraryStore> libraries_;
   ScriptEngine engine_;
-  ScriptWaves waves_;
-  std::vector<std::unique_ptr<Place>> places_;
-  std::vector<Place*> free_places_;
-  std::unordered_map<uint64_t, Line> lines_;
-  std::vector<RunningScript*> running_;
-  std::vector<Busy> busy_;
-  std::unordered_set<std::string> writers_;  // by id
+  std::vector<ScriptRunner*> free_runners_;
+  std::vector<std::unique_ptr<ScriptSession>> free_sessions_;
+  std::map<std::shared_ptr<const User>, std::string> rules_;
+  std::map<std::string, std::shared_ptr<const User>> users_;
+  std::map<uint64_t, bool> confined_;
+  uint64_t last_request_id_;         // odd, so that it is never 0
+  std::vector<uint64_t> completed_;  // a direct-mapped cache
+  boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;
+  std::vector<CommandRunner*> running_;
   std::string last_body_;
   std::string last_sha_;
 };

@@ -13,7 +13,7 @@ namespace {
 
 constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
-constexpr char kQuarantinedMark = '\x7d';   // or proposal
+constexpr char kQuarantinedMark = '\x7d';   // or log record
 constexpr size_t kLeftOutBytes = 64 << 10;  // so a page has few such records, which may need a load
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
@@ -178,7 +178,7 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
   }
   known.assign(known.size(), false);
   for (const StoredKeyRange& range :
-       {all_round_marks_range(), all_proposals_range(), all_hints_range()}) {
+       {all_round_marks_range(), all_log_records_range(), all_hints_range()}) {
     if (inventory.status.ok()) {
       inventory.status = engine.scan(range.begin, range.end, look);
     }
@@ -190,7 +190,7 @@ std::string quarantine_key(std::string_view stored_key) {
   std::string key(stored_key);
   const bool is_hint = key[0] == static_cast<char>(StoredKind::kHint);
   const bool is_mark = key[0] == static_cast<char>(StoredKind::kRoundMark) ||
-                       key[0] == static_cast<char>(StoredKind::kProposal);
+                       key[0] == static_cast<char>(StoredKind::kLogRecord);
   key[0] = is_hint ? kQuarantinedHint : is_mark ? kQuarantinedMark : kQuarantinedRecord;
   return key;
 }

@@ -84,8 +84,8 @@ void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvag
   for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
     copying.copy(partition_range(slot, kSlotCount));
   }
-  for (const StoredKeyRange& range :
-       {all_hints_range(), all_round_marks_range(), all_elements_range()}) {
+  for (const StoredKeyRange& range : {all_hints_range(), all_round_marks_range(),
+                                      all_log_records_range(), all_elements_range()}) {
     if (salvage->error.empty()) {
       copying.copy(range);
     }

@@ -91,6 +91,12 @@ class StateStore {
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
   /// Hands over what was asked since the last call, as one batch. Once a loop turn.
   virtual void flush() = 0;
+  /// Whether flush() has held back writes that no client waits for: applied log entries and erased
+  /// log records. They share the sync of the next batch instead of causing one.
+  virtual bool has_deferred_writes() const { return false; }
+  /// Lets flush() submit them. The owner calls this if no other batch has come for kDeferMs.
+  virtual void release_deferred_writes() {}
+  static constexpr uint64_t kDeferMs = 10;
   /// Tells the client what is finished; returns whether there was anything. Outside of any step.
   virtual bool deliver(StoreClient& client) = 0;
   /// From here on writes may be acknowledged without a sync, for as long as the store lives: an

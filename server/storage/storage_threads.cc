@@ -1,8 +1,5 @@
 #include "server/storage/storage_threads.h"
 
-#include <pthread.h>
-#include <sched.h>
-
 #include <algorithm>
 #include <iterator>
 #include <string>
@@ -94,17 +91,6 @@ void StorageThreads::submit(WriteGroup* group) {
     groups_.push_back(group);
   }
   write_ready_.notify_one();
-}
-
-// A policy that the operator chose stays. Where the system refuses, only readers' latency is
-// higher.
-void StorageThreads::let_writer_give_way(bool gives_way) {
-  if (std::exchange(writer_gives_way_, gives_way) != gives_way && writer_.joinable() &&
-      ::sched_getscheduler(0) == SCHED_OTHER) {
-    const sched_param no_priority{};
-    static_cast<void>(::pthread_setschedparam(writer_.native_handle(),
-                                              gives_way ? SCHED_BATCH : SCHED_OTHER, &no_priority));
-  }
 }
 
 void StorageThreads::take_results(std::vector<StorageResult>* results) {

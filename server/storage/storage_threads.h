@@ -77,9 +77,6 @@ class StorageThreads {
   void submit(std::vector<StorageRead>* loads);
   /// Nobody changes the group until its result is there. Results come in the order of submitting.
   void submit(WriteGroup* group);
-  /// A writer that gives way takes no core from another thread when it wakes, which it does three
-  /// times for a sync. Its share of the processor stays the same.
-  void let_writer_give_way(bool gives_way);
   /// Large records, each by itself. Nobody changes one until its result is there.
   void submit(const std::vector<const GroupedWrite*>& large) { large_writer_.submit(large); }
   /// Waits for all of these.
@@ -115,7 +112,6 @@ class StorageThreads {
   plugins::Engine& engine_;
   SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
-  bool writer_gives_way_ = false;
 
   std::mutex write_mutex_;
   std::condition_variable write_ready_;

@@ -4,6 +4,7 @@
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
+#include "replication/core/op_table.h"
 #include "replication/types/collection.h"
 
 namespace kindred {
@@ -28,6 +29,11 @@ StorageTrouble trouble_of(plugins::StatusCode code) {
   }
 }
 
+bool is_deferrable(const KeyRef& key, const GroupedWrite& write) {
+  return key.hint_for == kLogRecords ? write.record.size() == 0 && write.unencoded == nullptr
+                                     : TableId::kind_of(write.token) == IdKind::kLogApply;
+}
+
 }  // namespace
 
 ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::function<void()> wake,
@@ -37,7 +43,6 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
       threads_(engine, readers, std::move(wake), probes, held) {}
 
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
-  read_share_.note_read();
   encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
     return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
@@ -179,6 +184,7 @@ StoreStatus ThreadedStore::add_asked(const KeyRef& key, GroupedWrite* write, Dur
   write->durability = durability;
   write->wants_answer = durability != Durability::kMemory;
   write->token = token;
+  is_awaited_ = is_awaited_ || !is_deferrable(key, *write);
   add(*write);
   return write->wants_answer ? StoreStatus::kPending : StoreStatus::kDone;
 }
@@ -189,6 +195,7 @@ void ThreadedStore::quarantine(const KeyRef& key) {
   write.stored_key = stored_key_;
   write.durability = Durability::kLogged;
   write.is_quarantine = true;
+  is_awaited_ = true;
   add(write);
 }
 
@@ -222,6 +229,9 @@ void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
 
 void ThreadedStore::flush() {
   large_records_.clear();
+  // Range reads, held loads and large writes may all be waiting for a deferred write.
+  is_awaited_ =
+      is_awaited_ || !gathered_->ranges.empty() || !behind_changes_.empty() || !large_.empty();
   if (!large_.empty()) [[unlikely]] {
     const auto is_grouped = [this](std::string_view stored_key) {
       return gathered_->find(stored_key) != nullptr ||
@@ -231,7 +241,8 @@ void ThreadedStore::flush() {
       threads_.submit(ready);
     }
   }
-  const bool has_writes = !is_leaving_ && !gathered_->empty();
+  is_awaited_ = is_awaited_ && !gathered_->empty();
+  const bool has_writes = !is_leaving_ && is_awaited_;
   if (!has_writes && loads_.empty()) {
     return;
   }
@@ -245,8 +256,7 @@ void ThreadedStore::flush() {
   if (has_writes) {
     gathered_.swap(leaving_);
     is_leaving_ = true;
-    read_share_.note_writes(leaving_->size(), ReadShare::Clock::now());
-    threads_.let_writer_give_way(read_share_.is_high());
+    is_awaited_ = false;
     threads_.submit(leaving_.get());
   }
 }

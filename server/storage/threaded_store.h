@@ -10,7 +10,6 @@
 #include "server/storage/absent_keys.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/large_writes.h"
-#include "server/storage/read_share.h"
 #include "server/storage/state_store.h"
 #include "server/storage/storage_threads.h"
 #include "server/storage/write_group.h"
@@ -49,6 +48,8 @@ class ThreadedStore final : public StateStore {
     }
   }
   void flush() override;
+  bool has_deferred_writes() const override { return !is_awaited_ && !gathered_->empty(); }
+  void release_deferred_writes() override { is_awaited_ = !gathered_->empty(); }
   bool deliver(StoreClient& client) override;
   void expect_unsynced() override { threads_.stop_probing(); }
   void stop() override;
@@ -95,13 +96,13 @@ class ThreadedStore final : public StateStore {
   const bool can_try_;
   KeyPrefetcher prefetcher_;
   AbsentKeys absent_;
-  ReadShare read_share_;
   plugins::PinnedValue pinned_;
   std::string stored_key_;
   KeyPartitions threads_partitions_;
   std::unique_ptr<WriteGroup> gathered_ = std::make_unique<WriteGroup>();
   std::unique_ptr<WriteGroup> leaving_ = std::make_unique<WriteGroup>();
   bool is_leaving_ = false;  // the writer thread has leaving_
+  bool is_awaited_ = false;  // gathered_ must not be deferred
   LargeWrites large_;
   std::unordered_map<std::string, Loading> loading_;  // by stored key
   std::vector<StorageRead> loads_;                    // of this turn

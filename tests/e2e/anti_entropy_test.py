@@ -39,7 +39,10 @@ class AntiEntropyTest(unittest.TestCase):
         return replies
 
     def write(self, node, value, keys):
-        self.in_batches(node, [("SET", key, value) for key in keys])
+        """Sends one SET at a time. A pipeline would elect leaders, which also repair their followers."""
+        client = redis.Redis(port=node.port, socket_timeout=60)
+        for key in keys:
+            client.set(key, value)
 
     def count_held(self, node, value, keys):
         """How many of the keys have this very value in the node's own copies."""

@@ -4,7 +4,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
-from harness.known_collections import SMALL, KnownCollections
+from harness.known_collections import KnownCollections
 from harness.wait import wait_until
 
 NODES = 5
@@ -79,9 +79,9 @@ class HandoffTest(unittest.TestCase):
         keys = [f"key:{number}" for number in range(KEYS)]
         share = KEYS // len(others)
         for number, node in enumerate(others):
-            part = keys[number * share:(number + 1) * share]
-            replies = self.in_batches(node, [("SET", key, "of " + key) for key in part])
-            self.assertEqual([reply for reply in replies if reply not in (True, b"OK")], [])
+            client = redis.Redis(port=node.port, socket_timeout=30)
+            for key in keys[number * share:(number + 1) * share]:  # A pipeline could go through the leaders.
+                client.set(key, "of " + key)
         kept = sum(hints(node)["pending"] for node in others)
         self.assertGreater(kept, KEYS_AT_A_NODE_MIN)
         for node in others:
@@ -104,11 +104,7 @@ class HandoffTest(unittest.TestCase):
         self.assertGreater(len(held), KEYS_AT_A_NODE_MIN)
         missing = [key for key, value in held.items() if value != [("of " + key).encode()]]
         self.assertEqual(missing, [])
-        for collections in changed + made:
-            owned = [key for key in collections.keys if absent.name in self.owners_of(key)]
-            self.assertLessEqual({key for key in owned if key.endswith(f":{SMALL}")}, set(collections.held_by(absent)))
-        # Changes of large collections leave no hints (docs/design/large-collections.md).
-        redis_cli(absent.port, "RING", "REPAIR")
+        # A leader's writes leave no hints. The node catches up by anti-entropy, without a command.
         for collections in changed + made:
             collections.wait_for_copies(self.cluster.nodes, 3)
             collections.assert_read_through(absent)

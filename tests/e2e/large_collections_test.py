@@ -207,22 +207,15 @@ class VeryLongTest(CollectionsCase):
         *present, absent = sorted(cluster.nodes, key=lambda node: node.name in row)
         known = KnownCollections(present[0], [VERY_LONG])
         known.wait_for_copies(cluster.nodes)
-        ways = {"the next write": lambda: known.change(present[0]),
-                "repair": lambda: self.client(absent).execute_command("RING", "REPAIR"),
-                "anti-entropy": lambda: [self.client(node).config_set("anti-entropy-interval-ms", 500)
-                                         for node in cluster.nodes]}
-        for way, begin in ways.items():
-            with self.subTest(way=way):
-                self.assertEqual(absent.stop(), 0)
-                for node in present:
-                    cluster.wait_for_members(node, 2)
-                for _ in range(20):
-                    known.change(present[0])
-                cluster.start()
-                self.assertEqual(known.held_by(absent), [])
-                begin()
-                known.wait_for_copies([absent])
-                self.assert_caught_up_cheaply(self.client(absent))
+        self.assertEqual(absent.stop(), 0)
+        for node in present:
+            cluster.wait_for_members(node, 2)
+        for _ in range(20):
+            known.change(present[0])
+        cluster.start()
+        # The node learns from the leader that it has skipped entries, and starts an exchange.
+        known.wait_for_copies([absent])
+        self.assert_caught_up_cheaply(self.client(absent))
         present[0].kill()
         known.assert_read_through(absent)
 

@@ -25,7 +25,7 @@ class LargeTransactionsTest(unittest.TestCase):
 
     def test_queues_beyond_the_bound_are_counted(self):
         self.start(1, {"request-timeout-ms": 10000})
-        for keys, counted in ((1, 0), (4096, 0), (4097, 1)):
+        for keys, counted in ((1, 0), (65536, 0), (65537, 1)):
             set_as_one(self.clients[0], {f"{{t}}{number}": keys for number in range(keys)})
             self.assertEqual(self.clients[0].info("stats")["exec_not_isolated"], counted)
 
@@ -50,24 +50,31 @@ class LargeTransactionsTest(unittest.TestCase):
         self.assertTrue(self.clients[1].mget(values) == list(values.values()))
         self.assertEqual([node.name for node in self.cluster.nodes if " is down" in node.log()], [])
         sent = sum(client.info("stats")["total_net_repl_output_bytes"] for client in self.clients)
-        self.assertLess(sent, 1000 << 20, "proposal or write were sent again and again")
+        self.assertLess(sent, 700 << 20, "the entry was sent again and again")
 
-    def test_one_that_would_hold_others_up_runs_as_a_pipeline(self):
+    def test_a_large_value_beside_a_large_collection(self):
         self.start(1, {})
         client, value = self.clients[0], b"v" * (70 << 20)
-        client.rpush("{t}long", *range(1000))  # what touches it is computed on the loop
-        self.assertEqual(client.pipeline().set("{t}a", value).rpush("{t}long", "e").execute(), [True, 1001])
-        with client.pipeline() as pipeline, self.assertRaisesRegex(redis.ResponseError, "at most 64 MB"):
+        client.rpush("{t}long", *range(1000))
+        with client.pipeline() as pipeline:
             pipeline.watch("{t}long")
             pipeline.multi()
-            pipeline.set("{t}b", value).rpush("{t}long", "e").execute()
-        self.assertEqual((client.exists("{t}b"), client.llen("{t}long")), (0, 1001))
+            self.assertEqual(pipeline.set("{t}a", value).rpush("{t}long", "e").execute(), [True, 1001])
+        self.assertEqual(client.strlen("{t}a"), len(value))
+
+    def test_large_replies_among_small_ones(self):
+        self.start(3, {})
+        for size, client in zip((300_000, 2_000_000, 5_000_000), self.clients):
+            a, b = b"a" * size, b"b" * size
+            pipeline = client.pipeline().mset({"{t}a": a, "{t}empty": ""}).rpush("{t}l", b, "s", a)
+            pipeline.mget("{t}empty", "{t}a", "{t}none").lpop("{t}l", 3)
+            pipeline.eval("return redis.call('APPEND', KEYS[1], '!')", 1, "{t}a")
+            self.assertTrue(pipeline.execute() == [True, 3, [b"", a, None], [b, b"s", a], size + 1])
 
     def test_a_lone_node_dies_between_two_large_values(self):
-        self.start(1, {"large-value-rate": "32mb"})
+        self.start(1, {})
         client, size = self.clients[0], 20 << 20
         self.pool.submit(set_as_one, client, {"{t}small": "s", "{t}a": b"a" * size, "{t}b": b"b" * size})
-        # These requests also hold the large values to their rate.
         wait_until(lambda: client.get("{t}small"), TIMEOUT_S, "the first write shows")
         client.set("{t}synced", "with it")
         self.cluster.kill()

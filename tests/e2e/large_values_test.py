@@ -119,6 +119,8 @@ class ProgressTest(unittest.TestCase):
         self.assertTrue(self.clients[0].get("k") == value + b"end")
         self.assertGreater(self.clients[0].ttl("k"), 500)
         self.assertEqual(self.clients[1].delete("k"), 1)
+        elections = sum(client.info("replication")["leader_elections"] for client in self.clients)
+        self.assertLessEqual(elections, 3, "the work deposed one leader after another")
 
     def test_changes_through_all_nodes_at_once_each_count_once(self):
         self.start(3, {"request-timeout-ms": 10000})

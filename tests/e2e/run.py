@@ -1,7 +1,10 @@
 #!/usr/bin/python3
-"""Runs the end-to-end tests: tests/e2e/run.py [PATTERN ...]. Closes with 'N passed, N failed'."""
+"""Runs the end-to-end tests. Closes with 'N passed, N failed, N skipped'."""
 
+import argparse
+import concurrent.futures
 import pathlib
+import subprocess
 import sys
 import time
 import unittest
@@ -9,7 +12,10 @@ import unittest
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent)]
 
+from gate import tally  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
+
+FILES = "*_test.py"
 
 
 class Result(unittest.TextTestResult):
@@ -31,17 +37,61 @@ class Result(unittest.TextTestResult):
         self.stream.writeln(f"   {test.id()}: {time.monotonic() - self._started:.1f} s")
 
 
-def main(patterns, folder=HERE):
-    Cluster.USUAL = {"workers": 2}  # also on a small machine, requests are to pass from worker to worker
+def discover(patterns, folder, files):
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{pattern}*" for pattern in patterns] or None
-    suite = loader.discover(str(folder), pattern="*_test.py")
-    result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result).run(suite)
-    failed = len(result.failures) + len(result.errors)
-    skipped = len(result.skipped)
-    print(f"{result.passed} passed, {failed} failed, {skipped} skipped")
-    return 0 if failed == 0 and result.passed > 0 else 1
+    return loader.discover(str(folder), pattern=files)
+
+
+def run_here(patterns, folder, files):
+    Cluster.USUAL = {"workers": 2}  # Requests must pass between workers, even on a small machine.
+    runner = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result)
+    result = runner.run(discover(patterns, folder, files))
+    return tally.Tally(result.passed, len(result.failures) + len(result.errors), len(result.skipped))
+
+
+def run_in_parallel(patterns, jobs):
+    """Runs each file in a process of its own. The output of the files that failed comes last."""
+    def run(name):
+        return subprocess.run([sys.executable, __file__, "--file", name, *patterns], check=False, text=True,
+                              errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    names = [path.name for path in sorted(HERE.glob(FILES)) if discover(patterns, HERE, path.name).countTestCases()]
+    total, failures = tally.Tally(), []
+    pool = concurrent.futures.ThreadPoolExecutor(jobs)
+    try:
+        futures = {pool.submit(run, name): name for name in names}
+        for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
+            done = future.result()
+            result = tally.of_closing_line(done.returncode, done.stdout)
+            total += result
+            if result.failed:
+                failures.append(done.stdout)
+            else:
+                print(done.stdout, end="")
+            print(f"[{number}/{len(names)}] {futures[future]}: {result}", flush=True)
+    finally:
+        pool.shutdown(cancel_futures=True)
+        print(*failures, sep="\n")
+    return total
+
+
+def report(total, may_skip_all=False):
+    """Prints the closing line and returns the exit code."""
+    print(f"{total.passed} passed, {total.failed} failed, {total.skipped} skipped")
+    return 0 if total.failed == 0 and (total.passed > 0 or (may_skip_all and total.skipped > 0)) else 1
+
+
+def main(patterns, folder=HERE):
+    return report(run_here(patterns, folder, FILES))
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="a part of a test's name")
+    parser.add_argument("--jobs", type=int, default=1, help="files that run at once (1)")
+    parser.add_argument("--file", help="only this file, such as ring_test.py")
+    options = parser.parse_args()
+    if options.file:
+        sys.exit(report(run_here(options.patterns, HERE, options.file), may_skip_all=True))
+    sys.exit(report(run_in_parallel(options.patterns, options.jobs)) if options.jobs > 1 else main(options.patterns))

@@ -1,5 +1,6 @@
 """What scripts mean to other nodes and other clients."""
 
+import itertools
 import socket
 import unittest
 
@@ -55,21 +56,18 @@ class LoadedScriptsTest(unittest.TestCase):
 class BusyTest(unittest.TestCase):
     ENDLESS = (  # and the keys whose partitions are busy
         (["EVAL_RO", "while true do end", 1, "a"], "a"),
-        (["EVAL", "while true do end", 2, "a", "b"], "ab"),
-        (["EVAL", "redis.call('GET', 'b') while true do end", 1, "a"], "ab"),
-        (["EVAL_RO", "while true do redis.call('GET', 'a') redis.call('GET', 'b') end", 0], "ab"),
+        (["EVAL", "redis.call('GET', 'b') while true do end", 0], "b"),
     )
 
     def test_a_slow_script_makes_its_partitions_busy_until_it_ends(self):
-        port, = self.enterContext(Cluster(1, {**DIRECTIVES, "busy-reply-threshold": 50})).ports
+        ports = self.enterContext(Cluster(3, {**DIRECTIVES, "busy-reply-threshold": 50})).ports
 
         def wait_for_busy(keys):
-            # Connections go to the workers in turn, so each key is asked at both.
-            wait_until(lambda: all(("BUSY" in redis_cli(port, "GET", f"{{{key}}}x")) == (key in keys)
-                                   for key in "aabbcc"), 20, f"just '{keys}' are busy")
+            wait_until(lambda: all(("BUSY" in redis_cli(port, "INCR", f"{{{key}}}x")) == (key in keys)
+                                   for key in "abc" for port in ports), 20, f"just '{keys}' are busy")
 
         for words, keys in self.ENDLESS:
-            for is_killed in (True, False):
+            for port, is_killed in itertools.product(ports[:2], (True, False)):
                 with self.subTest(words=words, is_killed=is_killed):
                     with socket.create_connection(("127.0.0.1", port), 20) as client:
                         client.sendall(encoded(words))

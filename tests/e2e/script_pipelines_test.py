@@ -46,7 +46,7 @@ def random_command(chance, keys, number):
 
 @contextlib.contextmanager
 def scripts_of_others(ports, keys):
-    """At each port scripts begin with the same keys, and change others: they share lines and writes."""
+    """At each port scripts begin with the same keys, and change others: they share log entries."""
     is_over, failures = threading.Event(), []
 
     def run(port):

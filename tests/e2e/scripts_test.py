@@ -412,7 +412,7 @@ class ScriptsTest(unittest.TestCase):
             "redis.call('SET', KEYS[1], 1); return redis.call('INCR', 'somewhere else')", 1, "here"), 1)
         self.assertEqual(self.clients[2].get("here"), b"1")
 
-    def test_an_endless_script_stops_nobody(self):
+    def test_an_endless_script_blocks_only_its_partition(self):
         client = self.clients[0]
         client.set("{busy}", 1)
         endless = threading.Thread(target=lambda: self.assertRaisesRegex(
@@ -424,10 +424,11 @@ class ScriptsTest(unittest.TestCase):
         for number in range(200):
             begin = time.monotonic()
             client.set(f"{{beside}}{number}", 1)
-            self.clients[1].incr("{busy}")
+            self.clients[1].incr("{beside}")
+            self.assertEqual(self.clients[2].get("{busy}"), b"1")
             slowest = max(slowest, time.monotonic() - begin)
         self.assertLess(slowest, 4)
-        wait_until(lambda: "BUSY" in redis_cli(self.cluster.ports[0], "GET", "{busy}"), 20, "its keys are busy")
+        wait_until(lambda: "BUSY" in redis_cli(self.cluster.ports[0], "INCR", "{busy}"), 20, "its keys are busy")
         self.assertEqual(client.get("{beside}0"), b"1")
         deadline = time.monotonic() + 20
         while endless.is_alive() and time.monotonic() < deadline:
@@ -492,9 +493,9 @@ class ScriptsTest(unittest.TestCase):
         before, turns = not_isolated(), []
         self.in_parallel(3, lambda client, _: turns.append(client.eval(script, 1, "{many}", 1000)))
         self.assertEqual(sorted(turns), [1, 2, 3])
-        self.assertEqual(self.clients[0].eval(script, 1, "{most}", 4095), 1)
+        self.assertEqual(self.clients[0].eval(script, 1, "{most}", 5000), 1)
         self.assertEqual(not_isolated(), before)
-        self.assertEqual(self.clients[0].eval(script, 1, "{too many}", 4096), 1)
+        self.assertEqual(self.clients[0].eval("return #KEYS", 65537, *["{too many}"] * 65537), 65537)
         self.assertEqual(not_isolated(), before + 1)
 
     def test_loaded_scripts_are_known_at_every_node(self):

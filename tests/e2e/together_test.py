@@ -59,6 +59,28 @@ class TogetherTest(unittest.TestCase):
         self.assertEqual(self.watched_write(client, "a", "b"), [2, 1])
         self.assertEqual(len(self.partitions(self.client, "a", "b")), 2)
 
+    def test_scripts_lose_no_write_while_their_computed_keys_migrate(self):
+        script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[1] .. ':computed')"
+        self.client.mset({f"k:{number}": 1 for number in range(1000)})
+        done = threading.Event()
+
+        def count(client, key):
+            calls = 0
+            while not done.is_set():
+                calls += 1
+                self.assertEqual(client.eval(script, 1, key), calls)
+            self.assertEqual(client.mget(key, key + ":computed"), [str(calls)] * 2)
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            counting = [pool.submit(count, client, key)
+                        for client, key in zip(self.clients, ("k:a", "k:b", "k:{c}", "{d}"))]
+            try:
+                self.client.execute_command("KEYSPACE", "SET", "k:*", "TOGETHER", 0)
+            finally:
+                done.set()
+        for one in counting:
+            one.result()
+
     def test_counters_go_on_and_another_node_finishes_what_a_killed_one_began(self):
         names = [f"k:{number}" for number in range(5000)]
         self.client.mset({name: name for name in names})

@@ -166,7 +166,7 @@ class TransactionsTest(unittest.TestCase):
 
 
 class ScriptsInQueuesTest(unittest.TestCase):
-    """Each of a queue over several partitions, and of one on a single partition, which runs on a draft."""
+    """Each of a queue over several partitions, and of one on a single partition, which runs at the leader."""
 
     # ARGV: what it tells the log once it runs, and how far it counts.
     SCRIPT = ("redis.call('SET', KEYS[1], 1) redis.log(redis.LOG_WARNING, ARGV[1]) "
@@ -191,7 +191,7 @@ class ScriptsInQueuesTest(unittest.TestCase):
         connection.sendall(encoded([["MULTI"], ["SET", keys[0], "1"], ["SET", keys[1], "1"],
                                     ["EVAL", self.SCRIPT, "1", keys[2], f"{prefix} runs", str(count)],
                                     ["SET", keys[3], "1"], ["EXEC"]]))
-        self.node.wait_for_log(f"{prefix} runs", 30)
+        wait_until(lambda: any(f"{prefix} runs" in node.log() for node in self.cluster.nodes), 30, "the leader runs it")
         return keys
 
     def test_its_connection_is_ended_during_a_script(self):

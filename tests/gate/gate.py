@@ -1,10 +1,11 @@
-"""Everything a change must pass, in stages: ./kindred test [--list | STAGE ...].
+"""Everything a change must pass, in stages: ./kindred test [--list | --full | STAGE ...].
+
+The default stages are those of CI. --full adds the slow ones (docs/design/build.md).
 
 Each stage returns a Tally; the run closes with the sum, 'N passed, N failed', and its exit code
 says whether anything failed. A stage whose subject is not built yet counts as skipped.
 """
 
-import contextlib
 import json
 import os
 import shutil
@@ -20,10 +21,15 @@ from runner import ROOT, RESULTS
 from tally import Tally
 
 PYTHON = "/usr/bin/python3"
-SIMULATOR_GATE = ["--seeds", "1000", "--seconds", "30"]
-SIMULATOR_TYPES = ["--seeds", "200", "--seconds", "30", "--clients", "counters,fields,carts,queues,boards,visitors"]
-SIMULATOR_TRANSACTIONS = ["--seeds", "200", "--seconds", "30", "--clients", "transactions,scripts,moves"]
-SIMULATOR_LOCKS = ["--seeds", "100", "--seconds", "30", "--clients", "locks,resets"]
+# The seeds of the default stage, and the clients. The stage simulator-long runs five times as many.
+SIMULATOR_RUNS = (
+    (140, []),
+    (60, ["--clients", "serial"]),
+    (40, ["--clients", "counters,fields,carts,queues,boards,visitors"]),
+    (40, ["--clients", "transactions,scripts,moves"]),
+    (20, ["--clients", "locks,resets"]),
+)
+E2E_JOBS = 3  # The tests wait for about half of their time, and each has its own ports and directories.
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]
 # Exhaustive searches ask nothing of memory that shorter tests don't ask.
 ASAN = "asan-ubsan"
@@ -44,7 +50,7 @@ def tracked(*patterns):
 
 
 def configure(log, preset):
-    return runner.run(log, ["cmake", "--preset", preset, "-Wno-dev", "--log-level=WARNING"])[0]
+    return runner.run(log, ["cmake", "--preset", preset, "-DKINDRED_WERROR=ON", "-Wno-dev", "--log-level=WARNING"])[0]
 
 
 def build(log, preset, targets=()):
@@ -101,7 +107,7 @@ def simulate(log, preset, arguments):
     return tally.of_closing_line(code, output)
 
 
-# ---- stages, in the order in which they run ----
+# ---- stages ----
 
 def stage_format(log):
     """clang-format over every C++ file, shellcheck over the scripts."""
@@ -132,14 +138,24 @@ def stage_tidy(log):
     return Tally(passed=clean, failed=dirty)
 
 
-def stage_simulator(log):
-    """The simulator's gate: many seeds, each a whole cluster's life."""
-    if not build(log, "release"):
+def stage_simulator(log, factor=1):
+    """300 seeds of the simulator, each the life of a cluster with faults."""
+    if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
-    if "kindred-sim" not in known_targets(log, "release"):
-        return Tally(skipped=1)
-    runs = (SIMULATOR_GATE, SIMULATOR_TYPES, SIMULATOR_TRANSACTIONS, SIMULATOR_LOCKS)
-    return sum((simulate(log, "release", arguments) for arguments in runs), Tally())
+    return sum((simulate(log, "release", ["--seeds", seeds * factor, "--seconds", 30, *clients])
+                for seeds, clients in SIMULATOR_RUNS), Tally())
+
+
+def stage_simulator_long(log):
+    """1,500 seeds of the simulator."""
+    return stage_simulator(log, factor=5)
+
+
+def stage_compilers(log):
+    """The server compiles with g++-13 and g++-14, or KINDRED_COMPILERS; skipped without them."""
+    if configure(log, "release") != 0:
+        return Tally(failed=1)
+    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/gate/compilers.py", "build/release"]))
 
 
 def stage_bug_bank(log):
@@ -161,7 +177,7 @@ def stage_e2e(log):
         return Tally(failed=1)
     if not program("release", "kindred-server").exists():
         return Tally(skipped=1)
-    code, output = runner.run(log, [PYTHON, "tests/e2e/run.py"])
+    code, output = runner.run(log, [PYTHON, "tests/e2e/run.py", "--jobs", E2E_JOBS])
     return tally.of_closing_line(code, output)
 
 
@@ -209,39 +225,31 @@ def stage_tsan(log):
     return ctest(log, preset, *selection) + tally.of_closing_line(code, output)
 
 
-STAGES = {
+DEFAULT_STAGES = {
     "format": stage_format,
     "build": stage_build,
     "units": stage_units,
-    "tidy": stage_tidy,
     "simulator": stage_simulator,
-    "bug-bank": stage_bug_bank,
     "e2e": stage_e2e,
     "instructions": stage_instructions,
+}
+STAGES = {
+    **DEFAULT_STAGES,
+    "compilers": stage_compilers,
+    "tidy": stage_tidy,
+    "simulator-long": stage_simulator_long,
+    "bug-bank": stage_bug_bank,
     ASAN: stage_asan,
     "tsan": stage_tsan,
 }
 
 
-def background(log, name, following):
-    """What runs beside a stage: the end-to-end tests mostly wait, so that the build of the server that
-    the last of them upgrade from gets on, and then that of a later stage."""
-    if name != "e2e":
-        return contextlib.nullcontext()
-    commands = [[PYTHON, "tests/harness/version_before.py"]]
-    targets = asan_targets(log) if ASAN in following else []
-    if targets:
-        commands.append(["ninja", "-C", f"build/{ASAN}", *targets])
-    return runner.meanwhile(log, *commands)
-
-
-def run_stage(name, following):
+def run_stage(name):
     print(f"== {name}", flush=True)
     started = time.monotonic()
     log = runner.Log(name)
     try:
-        with background(log, name, following):
-            result = STAGES[name](log)
+        result = STAGES[name](log)
     except Exception as error:  # A stage that breaks is a failed stage, not the end of the run.
         log.write(f"the stage itself failed: {error!r}")
         result = Tally(failed=1)
@@ -256,16 +264,17 @@ def run_stage(name, following):
 def main(arguments):
     if arguments == ["--list"]:
         for name, stage in STAGES.items():
-            print(f"{name:14}{stage.__doc__}")
+            print(f"{name:16}{'' if name in DEFAULT_STAGES else '--full':8}{stage.__doc__}")
         return 0
+    if arguments == ["--full"]:
+        arguments = list(STAGES)
     unknown = [name for name in arguments if name not in STAGES]
     if unknown:
         print(f"unknown stage {unknown[0]}; there are: {' '.join(STAGES)}", file=sys.stderr)
         return 2
     total = Tally()
-    names = arguments or list(STAGES)
-    for place, name in enumerate(names):
-        total += run_stage(name, names[place + 1:])
+    for name in arguments or DEFAULT_STAGES:
+        total += run_stage(name)
     print(total)
     return 0 if total.failed == 0 and total.passed > 0 else 1
 

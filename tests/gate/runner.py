@@ -1,10 +1,7 @@
 """Runs one command of a stage: everything into its log, a sign of life on the terminal."""
 
-import contextlib
 import os
 import pathlib
-import shlex
-import signal
 import subprocess
 import sys
 import time
@@ -62,21 +59,3 @@ def run(log, command, env=None, timeout_s=None):
         lines.append(line)
         log.write(line)
     return process.wait(), "".join(lines)
-
-
-@contextlib.contextmanager
-def meanwhile(log, *commands):
-    """`commands` run one after the other, at the lowest priority, while the body does, and are interrupted
-    at its end. They must take that well and their results must not matter, as those of builds that others
-    complete."""
-    script = "; ".join(map(shlex.join, commands))
-    log.write("$ (meanwhile) " + script)
-    process = subprocess.Popen(["nice", "-n", "19", "sh", "-c", script], cwd=ROOT, start_new_session=True,
-                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                               stderr=subprocess.DEVNULL)
-    try:
-        yield
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGINT)  # the shell's children, too
-        process.wait()

@@ -62,16 +62,17 @@ class Cluster:
     directives: names as in a configuration file, such as {"storage-engine": "memory"}; a tuple where
     one takes several words.
     prefix: a command that runs the server, such as valgrind and its options.
+    ports: the client port and the peer port of each node; free ones by default.
     """
 
     USUAL = {}  # directives of all clusters of this process, unless they say otherwise
 
-    def __init__(self, size, directives=None, prefix=(), ready_timeout_s=READY_TIMEOUT_S):
+    def __init__(self, size, directives=None, prefix=(), ready_timeout_s=READY_TIMEOUT_S, ports=None):
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-"))
         self._ready_timeout_s = ready_timeout_s
         self._directives = {**self.USUAL, **(directives or {})}
         self._prefix = prefix
-        ports = [(free_port(), free_port()) for _ in range(size)]
+        ports = ports or [(free_port(), free_port()) for _ in range(size)]
         seeds = [peer for _, peer in ports[:SEEDS_MAX]] if size > 1 else []
         self.nodes = [self._make_node(number, port, peer, seeds, {})
                       for number, (port, peer) in enumerate(ports, 1)]
@@ -137,4 +138,8 @@ class Cluster:
 
     def destroy(self):
         self.kill()
-        shutil.rmtree(self._folder, ignore_errors=True)
+        try:
+            for node in self.nodes:
+                node.check_no_crash()
+        finally:
+            shutil.rmtree(self._folder, ignore_errors=True)

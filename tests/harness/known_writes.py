@@ -42,14 +42,12 @@ class Writer(threading.Thread):
     `away`: nodes that restart, each with the time.monotonic() at which its process had ended, math.inf before.
     Requests to them may fail, and writes that others had passed to them. What such a request did nobody knows:
     its key is written no more.
-    `is_excused(node)`: whether any request to a node may fail just now.
     """
 
-    def __init__(self, number, nodes, away, rate, is_excused=lambda node: False):
+    def __init__(self, number, nodes, away, rate):
         super().__init__(daemon=True)
         self._nodes = nodes
         self._away = away
-        self._is_excused = is_excused
         self._name = f"w{number}"
         self._random = random.Random(number)
         self._interval_s = 1.0 / rate
@@ -95,13 +93,13 @@ class Writer(threading.Thread):
     def _request(self, action):
         """False if it failed."""
         node = self._random.choice(self._nodes)
-        may_fail = node in self._away or self._is_excused(node)
+        may_fail = node in self._away
         began = time.monotonic()
         self.requests += 1
         try:
             action(self._client(node))
         except redis.RedisError as error:
-            if (may_fail or node in self._away or self._is_excused(node)
+            if (may_fail or node in self._away
                     or self._was_passed_on(began, error)):
                 self.forgiven += 1
             else:

@@ -1,6 +1,7 @@
 """One server process and its log."""
 
 import atexit
+import contextlib
 import fcntl
 import functools
 import os
@@ -45,6 +46,16 @@ def free_port():
         return port
 
 
+@contextlib.contextmanager
+def reserved_ports(ports):
+    """Reserves a range of fixed ports. Waits while a test in another process has any of them."""
+    fcntl.lockf(_reservations(), fcntl.LOCK_EX, len(ports), ports[0])
+    try:
+        yield
+    finally:
+        fcntl.lockf(_reservations(), fcntl.LOCK_UN, len(ports), ports[0])
+
+
 class ServerFailed(Exception):
     """A server ended by itself; the message holds the end of its log."""
 
@@ -67,6 +78,7 @@ class Process:
 
     def start(self, extra=()):
         """Starts the process; its log goes on where an earlier run's ended."""
+        self.check_no_crash()
         with self.log_path.open("ab") as log:
             self._log_start = log.tell()
             self._child = subprocess.Popen(self.command + list(extra), stdin=subprocess.DEVNULL,
@@ -75,6 +87,11 @@ class Process:
 
     def alive(self):
         return self._child is not None and self._child.poll() is None
+
+    def check_no_crash(self):
+        """Raises if the last run ended by a failed assertion or a memory error, which failover may have hidden."""
+        if self._child is not None and self._child.poll() in (-signal.SIGABRT, -signal.SIGSEGV):
+            raise ServerFailed(f"{self.name} {self.condition()}:\n{self.log()[-3000:]}")
 
     def condition(self):
         """In words, for an error's text."""

@@ -91,6 +91,15 @@ class QueuesTest(ProgramCase):
     def test_bullmq_together(self):
         self.run_bullmq("bull", ("bull:*", 2))
 
+    def test_bullmq_on_all_nodes_counts_no_errors(self):
+        self.need_npm()
+        self.environment["REDIS_URLS"] = ",".join(self.start_nodes())
+        self.assert_ends_well(self.start_app("bullmq_jobs.js", "spread", "{bull}"))
+        for number in range(3):
+            errors = self.client(number).info("errorstats")
+            for kind in ("TRYAGAIN", "NOQUORUM", "NOREPLICAS"):
+                self.assertNotIn(f"errorstat_{kind}", errors)
+
     def test_bullmq_with_a_backlog(self):
         self.need_npm()
         self.start_behind_proxy("{bull}")

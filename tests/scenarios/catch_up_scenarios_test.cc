@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "protocol/peer/message_bytes.h"
-#include "replication/types/draft.h"
 #include "replication/types/element_request.h"
+#include "replication/types/fingerprint.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred::catch_up_test {
@@ -29,6 +29,8 @@ class CatchUp : public testing::Test {
   CatchUp() {
     world_.settle();
     EXPECT_EQ(run(1, on_members(What::kPut, 0, kMembers)), kMembers);
+    world_.pass_ms(1000);
+    world_.now.cluster_ms += 1000;
   }
 
   Operation on_members(What what, int64_t first = 0, int64_t count = 1, uint8_t type = kTypeSet) {
@@ -65,12 +67,6 @@ class CatchUp : public testing::Test {
   int64_t run(NodeId node, const Operation& operation) {
     return outcome(node, submit(node, operation)).integer;
   }
-  const Outcome& read_for_script(NodeId node, uint16_t more_flags = 0) {
-    Operation read = modify(Modification::kNone);
-    read.kind = OpKind::kRead;
-    read.flags = Draft::kReadFlags | more_flags;
-    return outcome(node, submit(node, read));
-  }
   const std::vector<ScannedKey>& scan() {
     ScanRequest request;
     request.cursor = uint64_t{key_.slot} << ScanRequest::kHashBits;
@@ -92,8 +88,17 @@ class CatchUp : public testing::Test {
     run(2, on_members(What::kRemove, 10));
     run(2, on_members(What::kRemove, 3000));
     run(2, on_members(What::kPut, kMembers, 5));
-    set_reachable(away, true);
+    return_without_log(away);
     world_.bytes = 0;
+  }
+  /// The node is reachable again, but the leader cannot repair it until `world_.drops` is reset.
+  void return_without_log(NodeId away) {
+    world_.pass_ms(1000);
+    world_.now.cluster_ms += 1000;  // a recently written collection is read at the leader
+    world_.drops = [away](NodeId, NodeId to, const Message& message) {
+      return to == away && exchange_test::leader_body<AppendRequest>(message) != nullptr;
+    };
+    set_reachable(away, true);
   }
   /// Until such a message of that page is sent, and not delivered yet.
   template <typename Kind>
@@ -104,9 +109,7 @@ class CatchUp : public testing::Test {
       is_sent = is_sent || (one != nullptr && one->page == page);
     };
     while (!is_sent && !world_.events.empty()) {
-      const auto event = std::move(world_.events.front());
-      world_.events.pop_front();
-      event();
+      world_.deliver_next();
     }
     world_.observe = nullptr;
     ASSERT_TRUE(is_sent);
@@ -136,7 +139,8 @@ class CatchUp : public testing::Test {
   const KeyRef key_ = world_.key(0);
 };
 
-TEST_F(CatchUp, NoneIsNeededWhereNothingIsBroken) {
+TEST_F(CatchUp, NoneIsNeededWhileTheCollectionIsBeingWritten) {
+  run(1, on_members(What::kPut));
   for (NodeId node = 1; node <= 4; ++node) {
     submit(node, on_members(What::kRemove, static_cast<int64_t>(node)));
     submit(node, on_members(What::kCount));
@@ -161,15 +165,17 @@ TEST_F(CatchUp, AReadRepairsTheOtherCopy) {
   EXPECT_TRUE(stored(1) == stored(2));
 }
 
-TEST_F(CatchUp, ALookFetchesWhatItsCopyLacks) {
+TEST_F(CatchUp, ALeaderFetchesWhatItsCopyLacks) {
   leave_behind(1);
+  set_reachable(2, false);
   EXPECT_EQ(run(1, on_members(What::kRemove, 9, 3)), 2);
   EXPECT_LT(world_.bytes, kFewBytes);
   EXPECT_TRUE(stored(1) == stored(3));
 }
 
-TEST_F(CatchUp, AChangeWaitsForIt) {
+TEST_F(CatchUp, AFollowerFetchesWhatItSkipped) {
   leave_behind(3);
+  world_.drops = nullptr;
   EXPECT_EQ(run(1, on_members(What::kRemove, 9)), 1);
   EXPECT_LT(world_.bytes, kFewBytes);
   EXPECT_TRUE(stored(1) == stored(3));
@@ -231,7 +237,7 @@ TEST_F(CatchUp, AnotherTypeTakesThePlace) {
   set_reachable(1, false);
   run(2, modify(Modification::kDelete));
   run(2, on_members(What::kPut, 0, 1000, kTypeHash));
-  set_reachable(1, true);
+  return_without_log(1);
   EXPECT_EQ(run(1, on_members(What::kCount, 0, 0, kTypeHash)), 500);
 }
 
@@ -275,7 +281,7 @@ TEST_F(CatchUp, ALaterReadWaitsForALaterOne) {
 TEST_F(CatchUp, AFlushMeanwhileHolds) {
   set_reachable(1, false);
   run(2, on_members(What::kPut, kMembers));
-  set_reachable(1, true);
+  return_without_log(1);
   submit(1, on_members(What::kCount));
   run_to_page<DifferenceReply>(0);  // the only one
   world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
@@ -297,7 +303,7 @@ TEST_F(CatchUp, AScanFindsTheKeyWhereOutlinesDiffer) {
   set_reachable(1, false);
   run(2, on_members(What::kRemove, 0));
   run(2, on_members(What::kRemove, kMembers - 40, 40));
-  set_reachable(1, true);
+  return_without_log(1);
   EXPECT_EQ(scan().at(0).type, kTypeSet);
 }
 
@@ -307,36 +313,25 @@ TEST_F(CatchUp, AScanDoesNotGoByAnEndThatWasTakenBack) {
   run(1, expire);
   set_reachable(1, false);
   run(2, modify(Modification::kPersist));
-  set_reachable(1, true);
+  return_without_log(1);
   world_.now.cluster_ms += 10'000;
   EXPECT_EQ(scan().size(), 1U);
 }
 
-TEST_F(CatchUp, ANodeWithoutACopyKeepsAMirrorForItsScripts) {
-  EXPECT_TRUE(read_for_script(4).snapshot->full_state() == stored(1));
+TEST_F(CatchUp, WatchTransfersOnlyAFingerprint) {
   leave_behind(1);
-  const State mirrored = read_for_script(4).snapshot->full_state();
-  EXPECT_TRUE(mirrored == stored(2));
+  Operation watch;
+  watch.key = key_;
+  watch.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
+  EXPECT_EQ(witness(outcome(4, submit(4, watch)), 0), witness(stored(2), 0));
   EXPECT_LT(world_.bytes, kFewBytes);
-  const Outcome& watched = read_for_script(4, op_flag::kWithoutValues);
-  EXPECT_EQ(witness(watched, 0), witness(mirrored, 0));
 }
 
-TEST_F(CatchUp, AScriptRunsOnASnapshotAndLosesToALaterWrite) {
-  for (const bool is_overtaken : {false, true}) {
-    world_.bytes = 0;
-    Draft draft;
-    draft.begin(world_.now.cluster_ms, 0, UINT32_MAX);
-    draft.add(key_, read_for_script(2), nullptr);
-    EXPECT_EQ(draft.run({0, on_members(What::kRemove, is_overtaken ? 1 : 2)}).integer, 1);
-    EXPECT_TRUE(draft.end_command());
-    if (is_overtaken) {
-      run(1, on_members(What::kRemove, 3));
-    }
-    EXPECT_EQ(outcome(2, submit(2, draft.transaction(false))).applied, !is_overtaken);
-    EXPECT_LT(world_.bytes, kFewBytes);
-  }
-  EXPECT_EQ(std::ssize(stored(3).siblings), kMembers - 2);
+TEST_F(CatchUp, DeleteDoesNotListTheElements) {
+  world_.bytes = 0;
+  EXPECT_EQ(run(1, modify(Modification::kDelete)), 1);
+  EXPECT_LT(world_.bytes, 2000U);
+  EXPECT_TRUE(stored(3).siblings.empty());
 }
 
 }  // namespace

@@ -277,10 +277,11 @@ TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
 
 TEST_F(Expiry, AKeyThatWasDeletedAtItsEndIsNotTold) {
   watch();
+  run("k", OpKind::kModify, Modification::kDelete);  // elects a leader
   write("k", 1000);
   world_.now.cluster_ms += 990;
   world_.observe = [this](NodeId, const Message& message) {
-    world_.now.cluster_ms += std::holds_alternative<LookedWrite>(message) ? 20 : 0;
+    world_.now.cluster_ms += exchange_test::carries_entries(message) ? 20 : 0;
   };
   EXPECT_TRUE(run("k", OpKind::kModify, Modification::kDelete).applied);
   EXPECT_EQ(told_within(1000), Names{});

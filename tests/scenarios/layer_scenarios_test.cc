@@ -383,13 +383,13 @@ void gone(World& world, NodeId node) {
 // Of W that have a write one is removed; then n falls to how many are left. Among as many as the
 // new n wants to be read there need be none of the others.
 TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
-  World world(38, 5, 3);
+  World world(38, 4, 2);
   const KeyRef key = world.key(1);
-  want_copies(world, 5);
+  want_copies(world, 4);
   install_everywhere(world);
   move_on(world, [](int) {});
   const State held = world.state(5, kLongAgoMs, "10");
-  for (const NodeId id : {4, 5}) {
+  for (const NodeId id : {3, 4}) {
     Replicate write;
     write.id = 1;
     write.key = key;
@@ -400,21 +400,21 @@ TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
     write.record = record;
     world.peer(id).shard().receive(id, write, world.now);
   }
-  gone(world, 5);
+  gone(world, 4);
   ++world.document.epoch;
   StagedChange removal;
   removal.kind = ChangeKind::kRemove;
-  removal.node = 5;
+  removal.node = 4;
   ASSERT_EQ(apply_change(removal, false, &world.document), "");
   start_moves(&world.document);
   install_everywhere(world);
-  gone(world, 5);
+  gone(world, 4);
   move_on(world, [](int) {});
-  want_copies(world, 4);
+  want_copies(world, 3);
   install_everywhere(world);
-  gone(world, 5);
-  // Node 4 alone has it, and is silent: no read that passes it by may be taken for one of all.
-  world.is_cut = [](NodeId from, NodeId to) { return from >= 4 || to >= 4; };
+  gone(world, 4);
+  // Node 3 alone has it, and is silent: no read that passes it by may be taken for one of all.
+  world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   Operation increment = operation_on(key, OpKind::kModify);
   increment.modification = Modification::kIncrement;
   increment.integer = 1;
@@ -422,11 +422,11 @@ TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
   world.pass_ms(3'000);
   ASSERT_TRUE(world.peer(1).outcomes.contains(alone));
   EXPECT_NE(world.peer(1).outcomes.at(alone).code, OutcomeCode::kOk);
-  gone(world, 5);
+  gone(world, 4);
   world.pass_ms(6'000);
   move_on(world, [](int) {});
   // Once all owners have met what the others had, as many as n wants are enough.
-  world.is_cut = [](NodeId from, NodeId to) { return from >= 4 || to >= 4; };
+  world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   const ClientToken token = submit(world, 1, increment);
   world.pass_ms(3'000);
   ASSERT_TRUE(world.peer(1).outcomes.contains(token));

@@ -391,7 +391,7 @@ TEST(ReapRaces, AShorterGraceHoldsAtOnce) {
 // A page is asked for before the commit, and read after it.
 TEST(ReapRaces, APageReadBehindACommitDoesNotMakeACopyClean) {
   World world(28, 3);
-  configure(world, 1000, false, /*write=*/3);  // one source is enough for a fill
+  configure(world, 1000, false, /*write=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   Round round = 0;
@@ -428,12 +428,19 @@ TEST(ReapRaces, APageReadBehindACommitDoesNotMakeACopyClean) {
     }
     return false;
   };
+  std::vector<FetchStatus> pages;
+  world.observe = [&pages](NodeId, const Message& message) {
+    if (const auto* page = std::get_if<FetchRangeReply>(&message)) {
+      pages.push_back(page->status);
+    }
+  };
   // durability none: the engine refuses the tombstone behind node 3's back, after its vote.
   const State shown = old_value(world);
   encode_record(key, shown, &world.peer(3).engine()[stored_name(key)]);
   world.peer(3).shard().lost(key, true, tombstone(world), &shown, world.now);
   world.settle();
   ASSERT_TRUE(is_done);
+  EXPECT_EQ(pages.at(0), FetchStatus::kFailed);
   world.drops = nullptr;
   world.peer(3).shard().set_alive(1, true, world.now);
   world.settle();

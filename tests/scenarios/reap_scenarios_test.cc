@@ -245,7 +245,7 @@ TEST(ReapScenarios, AHintOfANodeThatWasAwayBringsNothingBack) {
 
   set_seen(world, 2, true);
   world.peer(2).shard().set_alive(3, true, world.now);
-  world.settle();
+  world.pass_ms(1000);  // until the logs are truncated
   exchange(world);
   reap(world);
   EXPECT_EQ(metrics(world, kDriver).reap_rounds, 1U);
@@ -296,7 +296,7 @@ TEST(ReapScenarios, ANodeThatWasDownWhileAKeyWasDeletedDoesNotBringItBack) {
   world.install_at(world.peer(3), 1);
   world.peer(3).hold(key, old_value(world), world.now);
   set_seen(world, 3, true);
-  world.settle();
+  world.pass_ms(1000);  // until the logs are truncated
   exchange(world);
   reap(world);
   EXPECT_EQ(metrics(world, kDriver).reap_rounds, 1U);

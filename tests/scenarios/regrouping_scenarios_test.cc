@@ -46,9 +46,7 @@ class RoutedCluster {
     world.tick();
     for (uint64_t left = world.random() % 60; left > 0 && !world.events.empty(); --left) {
       std::swap(world.events.front(), world.events[world.random() % world.events.size()]);
-      const auto event = std::move(world.events.front());
-      world.events.pop_front();
-      event();
+      world.deliver_next();
     }
     for (Routed& node : nodes_) {
       node.take_turn();
@@ -215,7 +213,7 @@ void let_a_copy_miss_writes(RoutedCluster& cluster) {
     cluster.step();
   }
   cluster.world.drops = [](NodeId, NodeId to, const Message& message) {
-    return to == 3 && std::holds_alternative<LookedWrite>(message);
+    return to == 3 && exchange_test::carries_entries(message);
   };
   increment_all(cluster);
   cluster.world.drops = nullptr;

@@ -47,6 +47,20 @@ uint32_t SimCluster::key_index(const KeyRef& key) const {
   std::abort();  // a shard made a key up
 }
 
+Operation SimCluster::add_program(Program program) {
+  Operation operation;
+  operation.kind = OpKind::kModify;
+  operation.modification = Modification::kProcedure;
+  operation.key = program.steps.front().operation.key;
+  operation.value = Value::copied(std::to_string(programs_.size()));
+  programs_.push_back(std::move(program));
+  return operation;
+}
+
+const Program& SimCluster::program_of(const Operation& operation) const {
+  return programs_.at(std::stoul(std::string(operation.value.bytes())));
+}
+
 /// All nodes name each other as seeds, and start as the plan says.
 void SimCluster::start_nodes() {
   std::vector<Address> seeds;
@@ -183,6 +197,8 @@ void SimCluster::count_copies(uint32_t key, uint32_t dot, uint64_t since_us, Cop
       const bool counts = place == key || (disk.key_of(place) == key && plan_.quorum.is_sloppy);
       is_held = is_held || (counts && knows(disk.at(place).visible.met, dot));
       is_durable = is_durable || (counts && knows(disk.synced(place).met, dot));
+      is_held = is_held || disk.at(place).visible.logs(key, dot);
+      is_durable = is_durable || disk.synced(place).logs(key, dot);
     }
     copies->held += is_held ? 1 : 0;
     copies->durable += is_durable ? 1 : 0;
@@ -199,8 +215,11 @@ uint64_t SimCluster::paused_since(uint64_t since_us) const {
 
 void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms) {
   constexpr uint64_t kAnswerSlackUs = 250'000;
+  constexpr uint64_t kExtensionsMax = 3;
   const uint64_t took_us = queue_.now_us() - asked_us;
-  const uint64_t bound_us = timeout_ms * 1000ULL + kAnswerSlackUs;
+  const uint64_t bound_us =
+      timeout_ms * 1000ULL + kAnswerSlackUs +
+      (reply.may_be_extended ? kExtensionsMax * plan_.request_timeout_ms * 1000 : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
     oracle_.fail("answered after " + std::to_string(took_us / 1000) + " ms, the timeout being " +
                  std::to_string(timeout_ms) + " ms");
@@ -210,17 +229,18 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
 void SimCluster::collect_probes(Shard& shard) {
   const ShardMetrics& metrics = shard.metrics();
   probes_.add("restamped", metrics.restamped_writes);
-  probes_.add("recomputed", metrics.recomputed_modifications);
-  probes_.add("vote_recovered", metrics.transactions_recovered);
-  probes_.add("vote_given_up", metrics.transactions_given_up);
+  probes_.add("leader_elections", metrics.leader_elections);
+  probes_.add("leader_requests", metrics.leader_requests);
+  probes_.add("leader_entries", metrics.leader_entries);
+  probes_.add("leader_retries", metrics.leader_retries);
+  probes_.add("leaderless_requests", metrics.leaderless_requests);
+  if (plan_.is_calmed && metrics.leaderless_requests != 0) {
+    oracle_.fail("a request took the leaderless fallback without any fault");
+  }
   probes_.add("read_repair", metrics.read_repairs);
   probes_.add("hedged", metrics.hedged_reads);
   probes_.add("passed_on", metrics.passed_on_requests);
-  probes_.add("loan", metrics.key_loans);
   probes_.add("catch_up", metrics.catch_ups);
-  probes_.add("offer_taken", metrics.one_trip_writes);
-  probes_.add("offer_declined", metrics.one_trip_writes_declined);
-  probes_.add("loan_failed", metrics.key_loans_failed);
   probes_.add("filled", metrics.filled_copies);
   probes_.add("exchanged", metrics.exchanges);
   probes_.add("exchange_failed", metrics.failed_exchanges);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -18,6 +19,7 @@
 #include "tests/sim/oracle.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/prng.h"
+#include "tests/sim/program.h"
 #include "tests/sim/trace.h"
 
 namespace kindred::sim {
@@ -55,6 +57,10 @@ class SimCluster {
   bool is_healing() const { return is_healing_; }
   uint64_t end_us() const { return plan_.seconds * uint64_t{1'000'000}; }
 
+  /// Keeps the program for the rest of the run, and returns the operation that executes it.
+  Operation add_program(Program program);
+  const Program& program_of(const Operation& operation) const;
+
   /// A client's request to a node; `done` is called once.
   void ask(Number number, Request request, std::function<void(Reply&&)> done);
   /// A page of keys; not ok where the node is gone.
@@ -69,7 +75,7 @@ class SimCluster {
   /// Whether the copy that made the dot is no owner's any more.
   bool has_gone(const Dot& dot);
   bool has_lost() const { return lost_us_ != 0; }
-  /// How long nodes stood still since then, in sum.
+  /// For how long nodes were paused or procedures suspended since then, in total.
   uint64_t paused_since(uint64_t since_us) const;
   void note_pause(uint64_t length_us) { pauses_.emplace_back(queue_.now_us(), length_us); }
   /// Every request is answered in time, but by nodes that stood still.
@@ -98,6 +104,7 @@ class SimCluster {
   size_t different_key(const ClusterDocument& document);
   void check_trees(const ClusterDocument& document);
   void check_hints();
+  void check_logs();
   void reap_everywhere();
 
   bool has_settled();
@@ -117,6 +124,7 @@ class SimCluster {
   ContestJudge contest_judge_;
   std::vector<std::string> key_names_;
   std::vector<KeyRef> key_refs_;
+  std::deque<Program> programs_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   bool is_healing_ = false;
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // beginning, length

@@ -17,9 +17,7 @@ class CartClient final : public ContestClient {
 
  private:
   void act(size_t contest) override {
-    // The seeds that catch planted bugs are below this, and were found without these.
-    if (const uint64_t seed = cluster_.plan().seed;
-        (seed > 3000 || seed % 16 == 0) && prng_.one_in(4)) {
+    if (prng_.one_in(4)) {
       return used_.empty() || prng_.one_in(16) ? add(contest, ElementRequest::What::kReplace)
                                                : look_up();
     }

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "replication/types/fingerprint.h"
 #include "replication/types/sorted_set.h"
 #include "tests/sim/trace.h"
 
@@ -29,6 +30,8 @@ ClientMaker* maker_of(Contest::Kind kind) {
       return make_queue_client;
     case Contest::Kind::kBoard:
       return make_board_client;
+    case Contest::Kind::kSerial:
+      return make_serial_client;
     case Contest::Kind::kVisitors:
       break;
   }
@@ -125,7 +128,8 @@ Request ContestClient::range_of(size_t contest, uint32_t key) const {
 void ContestClient::look_last() {
   const std::vector<SimNode*> members = cluster_.members();
   for (const size_t contest : contests_) {
-    if (type_of(contest) != kTypeList && type_of(contest) != kTypeSortedSet) {
+    if ((type_of(contest) != kTypeList && type_of(contest) != kTypeSortedSet) ||
+        cluster_.plan().contests[contest].kind == Contest::Kind::kSerial) {
       continue;
     }
     Request request = range_of(contest, 0);
@@ -137,71 +141,26 @@ void ContestClient::look_last() {
   }
 }
 
-void ContestClient::draft(size_t contest, std::vector<uint32_t> keys,
-                          std::function<void(Draft&)> run) {
-  const ShardConfig defaults;
-  draft_.begin(true_ms(cluster_.queue().now_us()), defaults.clock_error_ms,
-               defaults.value_bytes_max);
-  read_for_draft(contest, std::move(keys), std::move(run));
-}
-
-void ContestClient::read_for_draft(size_t contest, std::vector<uint32_t> keys,
-                                   std::function<void(Draft&)> run) {
-  if (draft_.size() == keys.size()) {
-    return run(draft_);
-  }
-  Call call;
-  call.effects.emplace_back().key = keys[draft_.size()];
-  Request request = on(contest, keys[draft_.size()], OpKind::kRead, Modification::kNone);
-  request.operation.flags = Draft::kReadFlags;
-  if (prng_.one_in(2)) {
-    request.operation.quorum.r = 1;  // as a script does that is known to write
-  }
-  const KeyRef key = request.operation.key;
-  send(contest, std::move(request), std::move(call),
-       [this, contest, key, all = std::move(keys), then = std::move(run)](Call&, const Reply& reply,
-                                                                          Fate fate) {
-         if (fate != Fate::kAcked) {
-           return think();
-         }
-         Outcome read = reply.outcome;
-         read.state.own();
-         read.value.own();
-         draft_.add(key, read, nullptr);
-         read_for_draft(contest, all, then);
-       });
-}
-
-Request ContestClient::written(size_t contest, const Draft& draft) const {
-  cluster_.probes().add("script_written");
-  Request request = on(contest, 0, OpKind::kModify, Modification::kTransaction);
-  request.operation = draft.transaction(/*has_lost=*/number_ == 0 && !cluster_.plan().is_calmed);
-  request.operation.key = cluster_.keys()[cluster_.key_index(draft.first_key())];
+Request ContestClient::procedure(Program program) const {
+  Request request;
+  request.is_by_name = true;
+  request.operation = cluster_.add_program(std::move(program));
   return request;
 }
 
-TransactionProgram::Key ContestClient::program_key(size_t contest, uint32_t key) const {
-  TransactionProgram::Key result;
-  result.ref = cluster_.keys()[key_of(contest, key)];
-  return result;
-}
-
-Request ContestClient::together(size_t contest, const TransactionProgram& program) const {
-  Request request = on(contest, 0, OpKind::kModify, Modification::kTransaction);
-  request.operation.key = program.keys.front().ref;
-  request.operation.value = Value::copied(encode_program(program));
-  return request;
-}
-
-void ContestClient::send(size_t contest, Request request, Call call,
-                         std::function<void(Call&, const Reply&, Fate)> done) {
+Number ContestClient::choose_node() {
   const std::vector<SimNode*> members = cluster_.members();
   const bool moves = home_ == 0 || !cluster_.plan().contest_keeps_node;
   if (moves && !members.empty()) {
     home_ = members[prng_.below(members.size())]->number();
   }
+  return home_;
+}
+
+void ContestClient::send(size_t contest, Request request, Call call,
+                         std::function<void(Call&, const Reply&, Fate)> done) {
   call.client = number_;
-  call.node = home_;
+  call.node = choose_node();
   call.began_us = cluster_.queue().now_us();
   if (request.operation.kind != OpKind::kRead) {
     Write event;
@@ -230,8 +189,7 @@ void ContestClient::send(size_t contest, Request request, Call call,
                });
 }
 
-/// Where nothing fails each request succeeds, and at once, but that another may come in between
-/// once; and an EXPIRE may come too late to know whether the key lived on.
+/// Without faults, each request succeeds after at most the batch before it and its own.
 void ContestClient::check_served(const Call& call, const Reply& reply, Fate fate) {
   const Plan& plan = cluster_.plan();
   if (!plan.is_calmed) {
@@ -239,11 +197,8 @@ void ContestClient::check_served(const Call& call, const Reply& reply, Fate fate
   }
   const uint64_t took_us = cluster_.queue().now_us() - call.began_us;
   cluster_.probes().add("contest_calmed");
-  const uint64_t most_us = 2 * plan.contest_answer_us_max();
-  const bool is_right =
-      fate == Fate::kAcked ||
-      (fate == Fate::kUnknown && call.effects.front().kind == Effect::Kind::kExpire);
-  if (is_right && took_us <= most_us) {
+  const uint64_t most_us = 2 * plan.contest_answer_us_max() + cluster_.paused_since(call.began_us);
+  if (fate == Fate::kAcked && took_us <= most_us) {
     return;
   }
   const std::string how =

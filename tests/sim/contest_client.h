@@ -7,9 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/draft.h"
 #include "replication/types/element_request.h"
-#include "replication/types/transaction.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/contest_judge.h"
 
@@ -39,9 +37,10 @@ class ContestClient {
   /// LRANGE or ZRANGE of all.
   Request range_of(size_t contest, uint32_t key) const;
   uint8_t type_of(size_t contest) const { return cluster_.plan().contests[contest].type; }
-  /// Commands on keys of a contest, done together.
-  Request together(size_t contest, const TransactionProgram& program) const;
-  TransactionProgram::Key program_key(size_t contest, uint32_t key) const;
+  Request procedure(Program program) const;
+  /// The node for the next request.
+  Number choose_node();
+  void leave_node() { home_ = 0; }
 
   /// Called with the call as it ended, known or unknown, and what came; not where nothing was
   /// applied. `fill` takes what was told into the effects before that; false: it came to nothing.
@@ -51,10 +50,7 @@ class ContestClient {
   /// The same where the contest has a judge of its own.
   void ask(size_t contest, Request request, Done done);
 
-  /// Reads these keys one after the other, as a script does. `run` is not called where that fails.
-  void draft(size_t contest, std::vector<uint32_t> keys, std::function<void(Draft&)> run);
   uint32_t key_of(size_t contest, uint32_t key) const;
-  Request written(size_t contest, const Draft& draft) const;
 
   /// A plain GET: what it shows, and what WATCH keeps of it. `done` is not called where it fails.
   struct Shown {
@@ -72,13 +68,11 @@ class ContestClient {
  private:
   bool may_begin() const;
   uint64_t pause_us();
-  void read_for_draft(size_t contest, std::vector<uint32_t> keys, std::function<void(Draft&)> run);
   void send(size_t contest, Request request, Call call,
             std::function<void(Call&, const Reply&, Fate)> done);
   void check_served(const Call& call, const Reply& reply, Fate fate);
 
   std::vector<size_t> contests_;
-  Draft draft_;
   bool has_begun_ = false;
   Number home_ = 0;  // the node that it keeps to while that answers
 };
@@ -86,7 +80,7 @@ class ContestClient {
 using ClientMaker = std::unique_ptr<ContestClient>(Contest::Kind kind, SimCluster& cluster,
                                                    ContestJudge& judge, uint32_t number);
 ClientMaker make_board_client, make_cart_client, make_counter_client, make_lock_client,
-    make_queue_client, make_transfer_client, make_visitor_client;
+    make_queue_client, make_serial_client, make_transfer_client, make_visitor_client;
 
 /// The items of an answer on elements.
 [[nodiscard]] std::vector<std::string> items_of(const Outcome& outcome);

@@ -233,6 +233,9 @@ void ContestJudge::found(uint32_t key, uint32_t place, const State& state) {
     if (key < first_key || key >= first_key + contest.keys) {
       continue;
     }
+    if (contest.kind == Contest::Kind::kSerial) {
+      return books_[i].serial.found(key - first_key, state, now_ms);
+    }
     if (key == first_key) {
       check_ranked(i, state, now_ms);
     }
@@ -287,6 +290,11 @@ void ContestJudge::check() {
   const uint64_t now_us = cluster_.queue().now_us();
   for (size_t i = 0; i < books_.size() && !cluster_.oracle().failed(); ++i) {
     cluster_.probes().add("contest_judged");
+    if (const Contest& contest = cluster_.plan().contests[i];
+        contest.kind == Contest::Kind::kSerial) {
+      books_[i].serial.check(cluster_, contest.first_key);
+      continue;
+    }
     if (!is_of_numbers(cluster_.plan().contests[i])) {
       if (const std::string flaw = flaw_in(i); !flaw.empty()) {
         cluster_.oracle().fail("contest " + std::to_string(i) + ": " + flaw);

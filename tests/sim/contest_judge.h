@@ -10,6 +10,7 @@
 #include "tests/sim/cart_judge.h"
 #include "tests/sim/order.h"
 #include "tests/sim/queue_judge.h"
+#include "tests/sim/serial_checker.h"
 
 namespace kindred::sim {
 
@@ -44,6 +45,7 @@ class ContestJudge {
 
   CartJudge& cart(size_t contest) { return books_[contest].cart; }
   QueueJudge& queue(size_t contest) { return books_[contest].queue; }
+  SerialChecker& serial(size_t contest) { return books_[contest].serial; }
 
   /// What all replicas of a key hold once the cluster has settled, after `place` regroupings.
   void found(uint32_t key, uint32_t place, const State& state);
@@ -71,6 +73,7 @@ class ContestJudge {
     HyperLogLog may_be_counted;
     CartJudge cart;
     QueueJudge queue;
+    SerialChecker serial;
   };
 
   /// How long a lock is its owner's yet.

@@ -114,19 +114,16 @@ class LockClient final : public ContestClient {
         return think();
       }
       judge_.gives_back(held.contest, number_);
-      TransactionProgram program;
-      program.keys.push_back(program_key(held.contest, 0));
-      program.keys.front().is_watched = true;
-      program.keys.front().expected = shown.witness;
-      Operation& action = program.actions.emplace_back().operation;
-      action.kind = OpKind::kModify;
-      action.modification = Modification::kDelete;
+      Program program;
+      program.steps.push_back(
+          {.operation = on(held.contest, 0, OpKind::kModify, Modification::kDelete).operation,
+           .fingerprint = shown.witness});
       Effect effect;
       effect.kind = Effect::Kind::kDelete;
       effect.is_watched = true;
       effect.watched = held.token;
       ask(
-          held.contest, together(held.contest, program), {effect},
+          held.contest, procedure(program), {effect},
           [](Call& ended, const Reply& reply) {
             ended.effects.front().told = 1;
             return reply.outcome.applied;

@@ -5,6 +5,7 @@
 #include "replication/types/elements.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/prng.h"
+#include "tests/sim/serial_checker.h"
 
 namespace kindred::sim {
 
@@ -27,14 +28,6 @@ void calm(Plan& plan) {
   plan.hangs = false;
 }
 
-/// Real engines take all that a step stores or nothing. The simulated one does so where that
-/// matters.
-void keep_together(Plan& plan) {
-  plan.stores_in_groups = true;
-  plan.store_refusal_chance = 0;
-  plan.copies_change_every_ms = 0;  // which may part them
-}
-
 uint8_t choose_type(Contest::Kind kind, Prng& prng) {
   constexpr std::array kOfQueues = {kTypeList, kTypeList, kTypeSet, kTypeSortedSet, kTypeStream};
   switch (kind) {
@@ -45,6 +38,7 @@ uint8_t choose_type(Contest::Kind kind, Prng& prng) {
     case Contest::Kind::kQueue:
       return kOfQueues[prng.below(kOfQueues.size())];
     case Contest::Kind::kMoves:
+    case Contest::Kind::kSerial:
       return kTypeList;
     case Contest::Kind::kBoard:
       return kTypeSortedSet;
@@ -84,21 +78,34 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
   }
   // A flush comes to one node after the other, and deletes what some count on meanwhile.
   plan.flush_every_ms = 0;
+  plan.stores_in_groups = prng.one_in(2);
+  bool may_regroup = plan.clients == 0 && !plan.is_calmed;
   for (uint64_t left = prng.between(1, 2); left != 0; --left) {
     const Contest::Kind kind = kinds[prng.below(kinds.size())];
+    if (kind == Contest::Kind::kSerial) {
+      add(plan, kind, kSerialKeys, prng);
+      std::fill_n(plan.keys.end() - kSerialKeys, kListKey, KeyClass::kContested);
+      // Only sloppy quorums permit the leaderless fallback, so three nodes get them too.
+      plan.quorum.is_sloppy =
+          plan.quorum.is_sloppy || (plan.quorum.write == 2 && plan.rules.empty() && prng.one_in(4));
+      may_regroup = false;  // the simulated router has no connections and no blocked clients
+      break;
+    }
     if (kind == Contest::Kind::kAccounts || kind == Contest::Kind::kScripts ||
         kind == Contest::Kind::kMoves) {
       add(plan, kind, 3, prng);
-      keep_together(plan);
+      plan.copies_change_every_ms = 0;  // it could move the keys to different partitions
       continue;
     }
     for (uint64_t count = prng.between(1, 2); count != 0; --count) {
       // Where quorums are sloppy, both sides of a cut may set and delete.
-      const bool is_plain = kind == Contest::Kind::kResetCounter && plan.quorum.is_sloppy;
+      // A SET with W below a majority is not ordered with the increments either.
+      const bool is_plain = kind == Contest::Kind::kResetCounter &&
+                            (plan.quorum.is_sloppy || 2U * plan.quorum.write <= plan.replicas);
       add(plan, is_plain ? Contest::Kind::kCounter : kind, 1, prng);
     }
   }
-  if (plan.clients == 0 && !plan.is_calmed && prng.one_in(3)) {
+  if (may_regroup && prng.one_in(3)) {
     add_regroupings(plan);
   }
   if (!plan.rules.empty() || plan.copies_change_every_ms != 0) {

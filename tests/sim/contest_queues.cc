@@ -18,7 +18,6 @@ class QueueClient final : public ContestClient {
 
  private:
   using What = ElementRequest::What;
-  using Link = TransactionProgram::Link;
   using Jobs = std::vector<std::string>;
 
   void act(size_t contest) override {
@@ -133,22 +132,22 @@ class QueueClient final : public ContestClient {
 
   /// LMOVE, as a command or in a script. Whatever comes of it, the job is in one list.
   void move(size_t contest, uint32_t to) {
-    TransactionProgram program;
-    program.keys = {program_key(contest, 0), program_key(contest, to)};
-    program.actions = {
-        {0, on_elements(contest, 0, {.what = What::kListEnd}).operation, Link::kTakeElement},
-        {1, on_elements(contest, to, {.what = What::kPush}).operation, Link::kPushElement},
-        {0, taking(contest, 0, 1).operation, Link::kIfSo}};
-    if (!prng_.one_in(3)) {
-      return ask(contest, together(contest, program), nothing);
-    }
-    draft(contest, {0, to}, [this, contest, program](Draft& keys) {
-      for (const Draft::Action& step : program.actions) {
-        keys.run(step);
+    const auto push_popped = [this, contest, to](const std::vector<Outcome>& earlier,
+                                                 Operation* operation) {
+      const Jobs jobs = items_of(earlier.front());
+      if (!jobs.empty()) {
+        *operation =
+            on_elements(contest, to, {.what = What::kPush, .arguments = {jobs.front()}}).operation;
       }
-      keys.end_command();
-      ask(contest, written(contest, keys), nothing);
-    });
+      return !jobs.empty();
+    };
+    Program program;
+    program.steps.push_back({.operation = taking(contest, 0, 1).operation,
+                             .suspend_us = prng_.one_in(3) ? prng_.below(5'000) : 0});
+    program.steps.push_back(
+        {on_elements(contest, to, {.what = What::kPush}).operation, push_popped});
+    program.rolls_back = prng_.one_in(10);
+    ask(contest, procedure(program), nothing);
   }
 
   void look(size_t contest) {

@@ -51,91 +51,68 @@ class TransferClient final : public ContestClient {
         nothing);
   }
 
+  Program::Step increment(size_t contest, uint32_t key, int64_t amount) const {
+    Program::Step step{on(contest, key, OpKind::kModify, Modification::kIncrement).operation};
+    step.operation.integer = amount;
+    return step;
+  }
+
   /// MULTI, INCRBY, INCRBY, EXEC.
   void move(size_t contest, uint32_t from, uint32_t to) {
-    TransactionProgram program;
-    for (const auto& [key, amount] : {std::pair{from, int64_t{-1}}, std::pair{to, int64_t{1}}}) {
-      program.keys.push_back(program_key(contest, key));
-      TransactionProgram::Action& action = program.actions.emplace_back();
-      action.key = program.keys.size() - 1;
-      action.operation.kind = OpKind::kModify;
-      action.operation.modification = Modification::kIncrement;
-      action.operation.integer = amount;
-    }
-    ask(contest, together(contest, program), {adding(from, -1), adding(to, 1)}, told, nothing);
+    ask(contest, procedure({{increment(contest, from, -1), increment(contest, to, 1)}}),
+        {adding(from, -1), adding(to, 1)}, told, nothing);
   }
 
   /// WATCH, GET, GET, MULTI, SET, SET, EXEC.
   void move_watched(size_t contest, uint32_t from, uint32_t to) {
     get(contest, from, [=, this](const Call&, const Shown& first) {
       get(contest, to, [=, this](const Call&, const Shown& second) {
-        TransactionProgram program;
+        Program program;
         std::vector<Effect> effects;
         add_set(contest, from, first, -1, program, effects);
         add_set(contest, to, second, 1, program, effects);
-        ask(contest, together(contest, program), effects, told, nothing);
+        ask(contest, procedure(program), effects, told, nothing);
       });
     });
   }
 
-  void add_set(size_t contest, uint32_t key, const Shown& shown, int64_t amount,
-               TransactionProgram& program, std::vector<Effect>& effects) const {
+  void add_set(size_t contest, uint32_t key, const Shown& shown, int64_t amount, Program& program,
+               std::vector<Effect>& effects) const {
     Effect& effect = effects.emplace_back();
     effect.kind = Effect::Kind::kSet;
     effect.key = key;
     effect.value = shown.value.value_or(0) + amount;
     effect.is_watched = true;
     effect.watched = shown.value;
-    program.keys.push_back(program_key(contest, key));
-    program.keys.back().is_watched = true;
-    program.keys.back().expected = shown.witness;
-    TransactionProgram::Action& action = program.actions.emplace_back();
-    action.key = program.keys.size() - 1;
-    action.operation.kind = OpKind::kSet;
-    action.operation.value = Value::copied(std::to_string(effect.value));
+    Operation set = on(contest, key, OpKind::kSet, Modification::kNone).operation;
+    set.value = Value::copied(std::to_string(effect.value));
+    program.steps.push_back({.operation = set, .fingerprint = shown.witness});
   }
 
-  /// Reads all three accounts. How much it moves depends on the one that it does not write.
+  /// Reads the third account, withdraws, is suspended, and deposits to a key that it did not
+  /// declare.
   void move_by_script(size_t contest, uint32_t from, uint32_t to) {
-    draft(contest, {0, 1, 2}, [=, this](Draft& keys) {
-      std::vector<Effect> effects(keys.size());
-      for (uint32_t key = 0; key < keys.size(); ++key) {
-        effects[key].key = key;
-        effects[key].is_watched = true;
-        effects[key].watched = effects[key].told = number_of(keys.run({key, Operation{}}));
-        keys.end_command();
-      }
-      const int64_t moved = effects[3 - from - to].told.value_or(0) % 2 == 0 ? 1 : 2;
-      for (const auto& [key, amount] : {std::pair{from, -moved}, std::pair{to, moved}}) {
-        Operation increment = on(contest, key, OpKind::kModify, Modification::kIncrement).operation;
-        increment.integer = amount;
-        effects.emplace_back(adding(key, amount)).told = keys.run({key, increment}).integer;
-        keys.end_command();
-      }
-      ask(
-          contest, written(contest, keys), effects,
-          [](Call&, const Reply& reply) { return reply.outcome.applied; }, nothing);
-    });
-  }
-
-  static std::optional<int64_t> number_of(const Outcome& read) {
-    const Siblings& found = read.state.siblings;
-    return found.empty()
-               ? std::nullopt
-               : std::optional<int64_t>(std::stoll(std::string(found.front().value.bytes())));
+    Effect read;
+    read.key = 3 - from - to;
+    Program program;
+    program.steps = {{on(contest, read.key, OpKind::kRead, Modification::kNone).operation},
+                     increment(contest, from, -2),
+                     increment(contest, to, 2)};
+    program.steps[1].suspend_us = prng_.below(5'000);
+    program.steps[2].compute = [](const std::vector<Outcome>&, Operation*) { return true; };
+    program.rolls_back = prng_.one_in(10);
+    ask(contest, procedure(program), {read, adding(from, -2), adding(to, 2)}, told, nothing);
   }
 
   /// MULTI, GET of all, EXEC.
   void look(size_t contest) {
-    TransactionProgram program;
+    Program program;
     std::vector<Effect> effects;
     for (uint32_t key = 0; key < cluster_.plan().contests[contest].keys; ++key) {
-      program.keys.push_back(program_key(contest, key));
-      program.actions.emplace_back().key = key;
-      program.actions.back().operation.kind = OpKind::kRead;
+      program.steps.push_back({on(contest, key, OpKind::kRead, Modification::kNone).operation});
       effects.emplace_back().key = key;
     }
-    ask(contest, together(contest, program), effects, told,
+    ask(contest, procedure(program), effects, told,
         [this, contest, least = judge_.sum_least(contest)](const Call& call, const Reply&) {
           if (call.is_known()) {
             judge_.check_sum(contest, call, least);
@@ -145,8 +122,8 @@ class TransferClient final : public ContestClient {
 
   /// What EXEC told of each command; false where a watched key had changed.
   static bool told(Call& call, const Reply& reply) {
-    std::vector<Outcome> outcomes;
-    if (!reply.outcome.applied || !decode_action_outcomes(reply.outcome.value.bytes(), &outcomes)) {
+    const std::vector<Outcome> outcomes = step_outcomes(reply.outcome);
+    if (!reply.outcome.applied) {
       return false;
     }
     for (size_t i = 0; i < call.effects.size(); ++i) {
@@ -154,7 +131,7 @@ class TransferClient final : public ContestClient {
       if (effect.kind == Effect::Kind::kAdd) {
         effect.told = outcomes[i].integer;
       } else if (effect.kind == Effect::Kind::kRead) {
-        effect.told = number_of(outcomes[i]);
+        effect.told = number_read(outcomes[i]);
       }
     }
     return true;

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -20,7 +22,14 @@ struct KeptRecord {
   std::string bytes;
   Knowledge met;
   Knowledge shown;
-  std::vector<std::pair<uint32_t, Knowledge>> proposed = {};  // of a proposal: `met`, by key
+  SharedEntry entry = nullptr;                               // of a log record
+  std::vector<std::pair<uint32_t, Knowledge>> effects = {};  // the events in `entry`, by key
+
+  bool logs(uint32_t key, uint32_t dot) const {
+    return std::any_of(effects.begin(), effects.end(), [=](const auto& effect) {
+      return effect.first == key && knows(effect.second, dot);
+    });
+  }
 };
 
 /// A store that waits for its log write or sync.
@@ -80,17 +89,20 @@ class Disk {
   uint32_t key_of(uint32_t place) const {
     return place < copies_ ? place : hints_[place - copies_].first;
   }
-  /// Round marks and proposals have places like hints, under keys that tell partition and number.
+  /// Round marks and log records have places like hints, under key numbers that no client's key
+  /// has.
   uint32_t place_of_internal(const KeyRef& key) {
-    return place_of(kInternalKeys * static_cast<uint32_t>(key.hash + 1) + key.partition,
-                    key.hint_for);
+    const auto [known, is_new] = internal_places_.try_emplace({key.hint_for, key.slot, key.hash});
+    if (is_new) {
+      known->second =
+          place_of(kInternalKeys + static_cast<uint32_t>(internal_keys_.size()), key.hint_for);
+      internal_keys_.push_back(key);
+    }
+    return known->second;
   }
   bool is_internal(uint32_t place) const { return key_of(place) >= kInternalKeys; }
-  KeyRef internal_key(uint32_t place, const KeyPartitions& partitions) const {
-    const auto partition = static_cast<uint16_t>(key_of(place) % kInternalKeys);
-    return target_of(place) == kRoundMarks
-               ? KeyRef::round_mark(partition, partitions)
-               : KeyRef::proposal(partition, partitions, key_of(place) / kInternalKeys - 1);
+  KeyRef internal_key(uint32_t place) const {
+    return internal_keys_[key_of(place) - kInternalKeys];
   }
   NodeId target_of(uint32_t place) const {
     return place < copies_ ? 0 : hints_[place - copies_].second;
@@ -178,6 +190,8 @@ class Disk {
   };
   size_t copies_;
   std::vector<std::pair<uint32_t, NodeId>> hints_;  // key and target, by place
+  std::map<std::tuple<NodeId, uint16_t, uint64_t>, uint32_t> internal_places_;
+  std::vector<KeyRef> internal_keys_;
   std::deque<DiskKey> keys_;
   std::vector<KeptRecord> synced_;
   std::deque<Entry> unsynced_;

@@ -6,6 +6,7 @@
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/message_text.h"
 
 namespace kindred::sim {
 
@@ -302,12 +303,29 @@ void SimCluster::check_end() {
     }
   }
   check_hints();
+  check_logs();
   scan_everywhere(*document);
   check_unowned(*document);
   check_counts(*document);
   check_trees(*document);
   membership_judge_.check();
   contest_judge_.check();
+}
+
+/// A shard is idle only if its logs are empty. Their records must be erased too, unless a fault may
+/// have interrupted the erasure.
+void SimCluster::check_logs() {
+  if (!plan_.is_peaceful()) {
+    return;
+  }
+  for (SimNode* node : members()) {
+    for (uint32_t place = 0; place < node->disk().size(); ++place) {
+      if (const SharedEntry& entry = node->disk().at(place).visible.entry; entry != nullptr) {
+        oracle_.fail("node " + std::to_string(node->number()) + " is left with a log tail in p" +
+                     std::to_string(node->key_at(place).partition) + ":" + describe(*entry));
+      }
+    }
+  }
 }
 
 /// All are where they belong, and none is left in an engine.

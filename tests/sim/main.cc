@@ -1,4 +1,7 @@
+#include <unistd.h>
+
 #include <chrono>
+#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
@@ -27,7 +30,7 @@ struct Options {
   std::string bug;
   bool is_verbose = false;
   bool replays_bug_bank = false;
-  bool finds_bug_seeds = false;
+  bool traces = false;
   std::string bug_seeds = KINDRED_BUG_SEEDS;
   bool keeps_going = false;
   bool runs_twice = false;
@@ -45,11 +48,11 @@ constexpr const char* kUsage =
     "  --resume FILE               keep the progress there, and go on from it\n"
     "  --twice                     run each seed twice, and compare the runs\n"
     "  --verbose                   print the whole history of a seed that fails\n"
+    "  --trace                     print each event as it happens, even if the run aborts\n"
     "  --list-bugs                 the planted bugs\n"
     "Only in the build with planted bugs:\n"
     "  --bug NAME                  switch one on\n"
-    "  --replay-bug-bank           see that each is caught by its known seed\n"
-    "  --find-bug-seeds            look for seeds that catch them\n";
+    "  --replay-bug-bank           see that each is caught by its known seed\n";
 
 struct BugName {
   const char* name;
@@ -104,6 +107,7 @@ constexpr std::pair<const char*, Contest::Kind> kContests[] = {
     {"moves", Contest::Kind::kMoves},
     {"boards", Contest::Kind::kBoard},
     {"visitors", Contest::Kind::kVisitors},
+    {"serial", Contest::Kind::kSerial},
 };
 
 /// Of a list that commas part; none of an empty one. False where a word names no clients.
@@ -137,12 +141,19 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   return plan;
 }
 
+/// Names the seed if an assertion of the product aborts the process.
+std::string abort_note;
+void write_abort_note(int) {
+  [[maybe_unused]] const auto written = write(STDERR_FILENO, abort_note.data(), abort_note.size());
+}
+
 std::string run_seed(uint64_t seed, uint32_t seconds, Trace& trace, Probes& probes,
                      uint64_t* failed_at_us = nullptr) {
   const Plan plan = plan_of(seed, seconds);
   if (is_peaceful_only && !plan.must_serve()) {
     return {};
   }
+  abort_note = "seed " + std::to_string(seed) + ": aborted\n";
   SimCluster cluster(plan, trace, probes);
   cluster.run();
   if (failed_at_us != nullptr) {
@@ -198,9 +209,8 @@ int replay_bug_bank(const Options& options) {
       std::printf("%-28s is a test's to catch\n", name.c_str());
       continue;
     }
-    std::string share;
     std::string clients;
-    fields >> share >> clients;
+    fields >> clients;
     if (!choose_contests(clients)) {
       std::printf("%-28s wants clients that there are not: %s\n", name.c_str(), clients.c_str());
       ++failures;
@@ -232,41 +242,6 @@ int replay_bug_bank(const Options& options) {
   return failures == 0 ? 0 : 1;
 }
 
-/// Runs all seeds with each bug and prints lines for the seeds' file: name, a seed that catches it,
-/// how many seeds of how many did, and the clients that it takes, if any were chosen.
-int find_bug_seeds(const Options& options) {
-  Trace silent(Trace::Mode::kOff);
-  Probes probes;
-  for (const BugName& bug : kBugs) {
-    if (!options.bug.empty() && options.bug != bug.name) {
-      continue;
-    }
-    if (!activate(bug.name)) {
-      std::fprintf(stderr, "no bugs are compiled in\n");
-      return 2;
-    }
-    constexpr uint64_t kEnough = 5;
-    std::vector<uint64_t> caught;
-    std::string verdict;
-    uint64_t tried = 0;
-    while (tried < options.seeds && caught.size() < kEnough) {
-      const uint64_t seed = options.first_seed + tried++;
-      const std::string found = run_seed(seed, options.seconds, silent, probes);
-      if (!found.empty()) {
-        caught.push_back(seed);
-        verdict = found;
-      }
-    }
-    std::printf("%s %llu %zu/%llu%s%s  # %s\n", bug.name,
-                static_cast<unsigned long long>(caught.empty() ? 0 : caught[caught.size() / 2]),
-                caught.size(), static_cast<unsigned long long>(tried),
-                contest_list.empty() ? "" : " ", contest_list.c_str(),
-                verdict.substr(0, 60).c_str());
-    std::fflush(stdout);
-  }
-  return 0;
-}
-
 /// The same seed must give the same run, event by event.
 bool repeats(uint64_t seed, uint32_t seconds) {
   Probes unused;
@@ -286,7 +261,10 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
                                              "hint_delivered",
                                              "hint_superseded",
                                              "hint_expired",
-                                             "recomputed",
+                                             "leader_elections",
+                                             "leader_retries",
+                                             "leaderless_requests",
+                                             "log_entry_restored",
                                              "read_repair",
                                              "hedged",
                                              "passed_on",
@@ -388,8 +366,8 @@ class ProgressLine {
 };
 
 std::string run_checked(const Options& options, uint64_t seed, Probes& probes) {
-  Trace silent(Trace::Mode::kOff);
-  std::string verdict = run_seed(seed, options.seconds, silent, probes);
+  Trace trace(options.traces ? Trace::Mode::kPrint : Trace::Mode::kOff);
+  std::string verdict = run_seed(seed, options.seconds, trace, probes);
   if (verdict.empty() && options.runs_twice && !repeats(seed, options.seconds)) {
     verdict = "two runs of the seed differ";
   }
@@ -422,6 +400,7 @@ int run(const Options& options) {
     if (!verdict.empty()) {
       std::printf("seed %llu: %s\n", static_cast<unsigned long long>(seed), verdict.c_str());
       progress.failed_seeds.push_back(seed);
+      std::fflush(stdout);
     }
     ++progress.done;
     if (line.show(progress.done) && !options.resume.empty()) {
@@ -449,6 +428,7 @@ int run(const Options& options) {
 
 int main(int argc, char** argv) {
   using namespace kindred;
+  std::signal(SIGABRT, sim::write_abort_note);
   sim::Options options;
   for (int i = 1; i < argc; ++i) {
     const std::string name = argv[i];
@@ -474,8 +454,9 @@ int main(int argc, char** argv) {
       return 0;
     } else if (name == "--replay-bug-bank") {
       options.replays_bug_bank = true;
-    } else if (name == "--find-bug-seeds") {
-      options.finds_bug_seeds = true;
+    } else if (name == "--trace") {
+      options.traces = true;
+      std::setvbuf(stdout, nullptr, _IOLBF, 0);
     } else if (name == "--keep-going") {
       options.keeps_going = true;
     } else if (name == "--resume") {
@@ -507,9 +488,6 @@ int main(int argc, char** argv) {
   }
   if (options.replays_bug_bank) {
     return sim::replay_bug_bank(options);
-  }
-  if (options.finds_bug_seeds) {
-    return sim::find_bug_seeds(options);
   }
   if (!sim::activate(options.bug)) {
     std::fprintf(stderr, "no such bug, or not compiled in: %s\n", options.bug.c_str());

@@ -48,7 +48,6 @@ void MembershipJudge::alive_changed(Number observer, Number subject, NodeId id, 
   }
   if (!is_up) {
     ++pairs_[observer][subject].downs;
-    cluster_.oracle().disturbed();
   }
 }
 

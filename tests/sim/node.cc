@@ -23,13 +23,10 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
           return one.key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, PassOn>) {
           return one.operation->key.partition % slot_partitions % shards;
-        } else if constexpr (std::is_same_v<Type, Look>) {
-          return one.keys.front().key.partition % slot_partitions % shards;
-        } else if constexpr (std::is_base_of_v<LookedWrite, Type>) {
-          return one.entries.front().key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
                              std::is_same_v<Type, KeyDigestsFetch> ||
-                             std::is_same_v<Type, RoundCall> || std::is_same_v<Type, Votes>) {
+                             std::is_same_v<Type, RoundCall> ||
+                             std::is_same_v<Type, LeaderMessage>) {
           return one.partition % slot_partitions % shards;
         } else {
           return TableId::shard_of(one.id) % shards;
@@ -106,6 +103,7 @@ void SimNode::stop_orderly(const std::function<void()>& stopped) {
   is_stopping_ = true;
   for (ShardHost* host : shards()) {
     host->shard().drain();
+    later(0, [host] { host->keep_ticking(); });
   }
   const uint64_t patience_us = (cluster_.plan().request_timeout_ms + 500) * 1000ULL;
   wait_for_end(cluster_.queue().now_us() + patience_us, stopped);
@@ -361,7 +359,7 @@ void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
 /// What lies at a place of the disk.
 KeyRef SimNode::key_at(uint32_t place) const {
   if (disk_.is_internal(place)) {
-    return disk_.internal_key(place, cluster_.plan().partitions);
+    return disk_.internal_key(place);
   }
   KeyRef key = cluster_.keys()[disk_.key_of(place)];
   key.hint_for = disk_.target_of(place);

@@ -30,6 +30,8 @@ struct Request {
   bool is_forged = false;   // the context is no good
   bool is_by_name = false;  // its key may lie elsewhere than its name says
   uint32_t lives_ms = 0;    // 0: for ever, or as the operation says
+  ConnectionId connection = kNoConnection;
+  bool shares_turn = false;  // the next request of its connection arrives in the same turn
 };
 
 /// What a client is told.
@@ -37,6 +39,7 @@ struct Reply {
   bool is_lost = false;     // the node died, or never answered
   bool is_refused = false;  // nothing was done: nobody listens, or the context was no good
   bool is_early = false;    // the node was no member yet, or had not met the others since it began
+  bool may_be_extended = false;  // it was for the leader, whose progress extends its deadline
   Outcome outcome;
   uint64_t cluster_ms = 0;  // the node's clock
   std::string context;      // as text
@@ -132,6 +135,9 @@ class SimNode final : public MembershipPorts {
   void ask_scan(ClientToken token, const ScanRequest& request,
                 std::function<void(const ScanPage&)> done);
   void scan_done(ClientToken token, const ScanPage& page);
+  /// Begins or ends the wait of a blocked client. `woken` is called at most once.
+  void await(const Await& wait, std::function<void()> woken);
+  void wake(MessageId wait);
   void answer(ClientToken token, Outcome&& outcome, const std::function<Knowledge(uint32_t)>& met);
   void ask_flush(std::function<void(FlushEnd)> done);
   /// Told "lost" where the process ends first.
@@ -183,6 +189,7 @@ class SimNode final : public MembershipPorts {
   struct Waiting {
     uint32_t key = 0;
     OpKind kind = OpKind::kRead;
+    bool is_of_connection = false;
     bool is_early = false;
     std::function<void(Reply&&)> done;
   };
@@ -217,6 +224,7 @@ class SimNode final : public MembershipPorts {
   std::vector<std::pair<Number, Parcel>> early_;  // data that came before the first install
   uint64_t record_synced_us_ = 0;
   std::map<ClientToken, Waiting> waiting_;
+  std::map<MessageId, std::function<void()>> blocked_;
   std::map<ClientToken, std::function<void(const ScanPage&)>> scans_;
   std::optional<ContextCodec> codec_;
   std::map<FlushToken, std::function<void(FlushEnd)>> flushes_;
@@ -225,7 +233,6 @@ class SimNode final : public MembershipPorts {
   ChangeToken last_change_ = 0;
   std::vector<MemberProgress> progress_;  // by shard
   bool is_leaving_ = false;
-  bool has_run_before_ = false;
 
   MessageReader reader_;
   uint64_t machine_run_ = 1;

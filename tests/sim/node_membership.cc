@@ -79,7 +79,6 @@ NodeRecord SimNode::boot() {
   const Durability durability = cluster_.plan().durability;
   BootSituation situation;
   situation.has_record = files.boot.has_value();
-  has_run_before_ = situation.has_record;
   situation.before = files.boot.value_or(BootRecord{});
   situation.machine_boot_id = std::to_string(machine_run_);
   situation.engine = kEngine;
@@ -236,19 +235,13 @@ void SimNode::install_in_shard(uint8_t shard,
   if (is_first) {
     const Plan& plan = cluster_.plan();
     ShardConfig config;
-    // The seeds that catch planted bugs are below this, and were found without it.
-    config.looks_go_nearest = plan.seed > 3000 || plan.seed % 16 == 0;
-    config.borrows_keys = config.looks_go_nearest || plan.seed % 16 == 5;
-    config.offers_writes = config.looks_go_nearest;
-    config.told_keys_max = plan.seed % 2 == 0 ? 8 : 1024;  // few: some are dropped
     // Collections count as large long before they are.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;
     config.large_bytes_max = plan.seed % 3 == 0 ? 0 : size_t{1} << 30;
-    config.sends_differences = plan.seed > 3000 ? plan.seed % 16 != 1 : plan.seed % 16 % 10 == 0;
     if (config.large_elements_min < kManyElements && plan.seed % 5 < 3) {
       config.difference_limits = {.ranges_max = 8, .elements_max = 6, .listed_max = 2, .parts = 2};
     }
-    config.hinted_changes_min = config.sends_differences ? 4 + plan.seed % 9 : SIZE_MAX;
+    config.hinted_changes_min = 4 + plan.seed % 9;
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);
     config.id_seed = random();
@@ -260,7 +253,6 @@ void SimNode::install_in_shard(uint8_t shard,
     config.request_timeout_ms = plan.request_timeout_ms;
     config.siblings_max = 40;
     config.tree_bytes_max = plan.tree_bytes_max;
-    config.has_run_before = has_run_before_;
     shards_[shard] = std::make_unique<ShardHost>(*this, config);
   }
   shards_[shard]->set_cluster(document, fresh);
@@ -315,7 +307,7 @@ void SimNode::take_inventory(uint8_t index) {
   std::vector<uint32_t> places(disk_.size());
   std::iota(places.begin(), places.end(), 0);
   std::stable_partition(places.begin(), places.end(),
-                        [this](uint32_t place) { return disk_.target_of(place) != kProposals; });
+                        [this](uint32_t place) { return disk_.target_of(place) != kLogRecords; });
   std::stable_partition(places.begin(), places.end(),
                         [this](uint32_t place) { return !disk_.at(place).is_damaged; });
   for (const uint32_t i : places) {

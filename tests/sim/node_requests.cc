@@ -24,12 +24,15 @@ void SimNode::ask(ClientToken token, Request request, std::function<void(Reply&&
   Waiting waiting;
   waiting.key = cluster_.key_index(request.operation.key);
   waiting.kind = request.operation.kind;
+  waiting.is_of_connection = request.connection != kNoConnection;
   waiting.done = std::move(done);
   has_met_all_ = has_met_all_ || sees_all_up();
   waiting.is_early = !has_met_all_;
   waiting_.emplace(token, std::move(waiting));
-  later(cluster_.prng(Chance::kThreads).below(200),
-        [this, token, request = std::move(request)] { take(token, request); });
+  // The requests of a connection arrive in order.
+  const uint64_t delay_us =
+      request.connection == kNoConnection ? cluster_.prng(Chance::kThreads).below(200) : 50;
+  later(delay_us, [this, token, request = std::move(request)] { take(token, request); });
 }
 
 void SimNode::take(ClientToken token, Request request) {
@@ -50,7 +53,22 @@ void SimNode::take(ClientToken token, Request request) {
     return routing_->submit(token, request.operation);
   }
   shard_of_partition(request.operation.key.partition)
-      .submit(token, request.operation, request.write);
+      .submit(token, request.operation, request.write, request.connection, request.shares_turn);
+}
+
+void SimNode::await(const Await& wait, std::function<void()> woken) {
+  blocked_[wait.id] = std::move(woken);
+  later(0, [this, wait] {
+    if (is_serving()) {
+      shard_of_partition(wait.key.partition).await(wait);
+    }
+  });
+}
+
+void SimNode::wake(MessageId wait) {
+  if (auto woken = std::exchange(blocked_[wait], nullptr)) {
+    later(0, std::move(woken));
+  }
 }
 
 bool SimNode::read_context(Request& request) {
@@ -95,6 +113,7 @@ void SimNode::answer(ClientToken token, Outcome&& outcome,
   reply.outcome = std::move(outcome);
   reply.cluster_ms = now().cluster_ms;
   reply.is_early = waiting.is_early;
+  reply.may_be_extended = is_write(waiting.kind) || waiting.is_of_connection;
   if (reply.outcome.code == OutcomeCode::kOk) {
     write_context(reply, waiting);
   }

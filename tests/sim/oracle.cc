@@ -90,14 +90,7 @@ void Oracle::end_write(uint32_t number, Fate fate, const Outcome* outcome, uint6
   Write& write = writes_[number];
   write.fate = fate;
   if (outcome != nullptr && !outcome->dot.is_zero()) {
-    const uint32_t dot = number_of(write.key, outcome->dot);
-    if (dot == kNone && fate == Fate::kUnknown) {
-      return;  // its last round could not be stored
-    }
-    if (dot == kNone) {
-      return fail("a reply names a dot that nobody stored: " + name(write));
-    }
-    bind(write.key, dot, number);
+    bind_reply(write, outcome->dot);
   }
   if (fate != Fate::kAcked) {
     return;
@@ -127,6 +120,28 @@ void Oracle::end_write(uint32_t number, Fate fate, const Outcome* outcome, uint6
   }
 }
 
+/// Makes the dot that a reply names the last of the write's dots.
+void Oracle::bind_reply(Write& write, const Dot& dot) {
+  const std::vector<DotRecord>& dots = keys_[write.key].dots;
+  uint32_t number = number_of(write.key, dot);
+  if (number != kNone) {
+    bind(write.key, number, write.number);
+  } else if (write.fate == Fate::kUnknown) {
+    return;  // its last round could not be stored
+  } else {
+    const auto later = std::find_if(dots.begin(), dots.end(), [&dot](const DotRecord& other) {
+      return other.is_logged && other.dot.actor == dot.actor && other.dot > dot;
+    });
+    if (later == dots.end()) {
+      return fail("a reply names a dot that nobody stored: " + name(write));
+    }
+    number = static_cast<uint32_t>(later - dots.begin());
+    write.is_coalesced = true;
+  }
+  std::erase(write.dots, number);
+  write.dots.push_back(number);
+}
+
 uint32_t Oracle::number_of(uint32_t key, const Dot& dot) const {
   auto place = keys_[key].numbers.find(dot);
   return place == keys_[key].numbers.end() ? kNone : place->second;
@@ -138,25 +153,20 @@ void Oracle::bind(uint32_t key, uint32_t dot_number, uint32_t write_number) {
   if (record.write == write_number) {
     return;
   }
-  if (record.write != kNone && write.kind == OpKind::kModify &&
-      writes_[record.write].kind == OpKind::kModify) {
-    if (std::find(write.dots.begin(), write.dots.end(), dot_number) == write.dots.end()) {
-      write.dots.push_back(dot_number);  // they left as one
-    }
-    return;
-  }
   if (record.write != kNone) {
     return fail("one dot stands for two writes: " + name(write) + " and " +
                 name(writes_[record.write]));
   }
   record.write = write_number;
-  const bool first = write.dots.empty();
-  write.dots.push_back(dot_number);
-  if (first) {
-    return;
-  }
-  const DotRecord& other = keys_[key].dots[write.dots.front()];
-  if (write.is_put() || (write.kind == OpKind::kSet && other.dot.actor != record.dot.actor)) {
+  // A leader may write a SET again, before or after its one coordinator.
+  const bool is_second = std::ranges::any_of(write.dots, [&](uint32_t number) {
+    const DotRecord& other = keys_[key].dots[number];
+    return write.is_put() || (write.kind == OpKind::kSet && !record.is_logged && !other.is_logged &&
+                              other.dot.actor != record.dot.actor);
+  });
+  // The acknowledged dot stays the last one.
+  write.dots.insert(write.acked_us == kNever ? write.dots.end() : write.dots.begin(), dot_number);
+  if (is_second) {
     fail("coordinated twice: " + name(write));
   }
 }
@@ -172,6 +182,7 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
   DotRecord record;
   record.dot = dot;
   record.modify = cause.modify;
+  record.is_logged = cause.is_logged;
   if (cause.put != kNone) {
     record.is_put = true;
     record.past = writes_[cause.put].past;
@@ -220,6 +231,43 @@ Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const 
   return met;
 }
 
+Knowledge Oracle::logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause) {
+  // The store may have taken writes between the execution and the entry. They are not in its past.
+  cause.is_logged = true;
+  if (key < plan_.common_keys()) {
+    cause.met = with_covered(key, nullptr, cause.met, effect.context);
+  }
+  cause.shown_before = with_covered(key, nullptr, cause.shown_before, effect.context);
+  return stored(key, effect, actor, cause);
+}
+
+Knowledge& Oracle::events_of(uint32_t key, const KeyEffect& effect) {
+  return keys_[key].effects[std::to_string(effect.through.stamp).append(effect.record.bytes())];
+}
+
+Knowledge Oracle::with_covered(uint32_t key, const Knowledge& met, const Knowledge& candidates,
+                               const CausalContext& context) const {
+  const std::vector<DotRecord>& dots = keys_[key].dots;
+  auto all = std::make_shared<DotSet>(met == nullptr ? DotSet() : *met);
+  for (uint32_t word = 0; candidates != nullptr && word <= dots.size() / 64; ++word) {
+    for (uint64_t left = candidates->word(word) & ~all->word(word); left != 0; left &= left - 1) {
+      const uint32_t number = word * 64 + static_cast<uint32_t>(__builtin_ctzll(left));
+      if (covers(context, dots[number].dot)) {
+        all->add(number);
+      }
+    }
+  }
+  return all;
+}
+
+size_t Oracle::unlogged_versions(uint32_t key, std::string_view value) const {
+  const bool is_list = plan_.keys[key] == KeyClass::kElements;
+  return static_cast<size_t>(std::ranges::count_if(keys_[key].dots, [&](const DotRecord& dot) {
+    return !dot.is_logged &&
+           (is_list ? dot.value.find(value) != std::string::npos : dot.value == value);
+  }));
+}
+
 void Oracle::check_values(uint32_t key, const State& state, const char* where) {
   KeyHistory& history = keys_[key];
   for (const Sibling& sibling : state.siblings) {
@@ -262,7 +310,7 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where) {
   }
 }
 
-/// An APPEND's token stands in a value once, and never twice in a row.
+/// An APPEND's token stands in a value once.
 void Oracle::check_tokens(const std::string& value) {
   std::vector<std::string> tokens;
   for (size_t begin = 0; begin < value.size();) {
@@ -273,11 +321,7 @@ void Oracle::check_tokens(const std::string& value) {
     tokens.push_back(value.substr(begin, end - begin));
     begin = end + 1;
   }
-  // Where two nodes coordinate at once, one may build on the other's first round, which is then
-  // computed again: read-modify-writes are exact only where they meet at one primary.
-  if (is_calm_) {
-    std::sort(tokens.begin(), tokens.end());
-  }
+  std::sort(tokens.begin(), tokens.end());
   auto twice = std::adjacent_find(tokens.begin(), tokens.end());
   if (twice != tokens.end()) {
     fail("applied twice: APPEND of '" + *twice + ";'");

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "replication/causal/state.h"
+#include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
 #include "tests/sim/knowledge.h"
 #include "tests/sim/plan.h"
@@ -46,6 +47,8 @@ struct Write {
   Knowledge past;              // DPUT, DDEL: what the client's context had met
   Knowledge direct;            // DPUT, DDEL: the versions that the client had been shown
   std::vector<uint32_t> dots;  // that stand for it
+  /// A later write of the same log entry replaced it, and the last of `dots` is that write's.
+  bool is_coalesced = false;
 
   bool is_put() const { return kind == OpKind::kPut || kind == OpKind::kRemove; }
   bool may_delete() const {
@@ -61,6 +64,7 @@ struct DotRecord {
   uint32_t modify = kNone;  // the read-modify-write that computed it
   bool has_value = false;
   bool is_put = false;
+  bool is_logged = false;  // a leader issued it; its entry may never have been committed
   std::string value;
   Knowledge past;
   Knowledge direct;
@@ -73,6 +77,7 @@ struct StoreCause {
   uint32_t restamped_dot = kNone;  // the first round of a register write being stamped again
   Knowledge met;                   // held before, and brought by this step
   Knowledge shown_before;          // the siblings that the copy held before
+  bool is_logged = false;          // the state is an effect in a new log entry
 };
 
 /// A read that is being judged.
@@ -103,8 +108,7 @@ struct ScanCheck {
 /// rules: it follows who met which event, from hand to hand.
 class Oracle {
  public:
-  explicit Oracle(const Plan& plan)
-      : plan_(plan), keys_(plan.keys.size()), is_calm_(plan.is_calm()) {}
+  explicit Oracle(const Plan& plan) : plan_(plan), keys_(plan.keys.size()) {}
 
   bool failed() const { return !verdict_.empty(); }
   const std::string& verdict() const { return verdict_; }
@@ -118,6 +122,16 @@ class Oracle {
 
   /// A copy stored `state`; `actor` is the copy's own. What it has met from now on.
   Knowledge stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause);
+  /// The same for a leader that puts an effect into a new entry. Returns the events that it
+  /// carries.
+  Knowledge logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause);
+  /// Holds the result of logged(), so that it follows the entry through messages and disks.
+  Knowledge& events_of(uint32_t key, const KeyEffect& effect);
+  /// Returns `met` plus those of `candidates` that the context covers.
+  Knowledge with_covered(uint32_t key, const Knowledge& met, const Knowledge& candidates,
+                         const CausalContext& context) const;
+  /// How many versions with this value or list element were written outside the log.
+  size_t unlogged_versions(uint32_t key, std::string_view value) const;
   /// A copy let go of a state by a reap round; `met` is what it had met of the key.
   void reaped(uint32_t key, const State& state, const Knowledge& met, uint64_t now_us);
   /// Dots of the siblings in `state`.
@@ -170,9 +184,6 @@ class Oracle {
   uint64_t highest_clock_ms() const { return highest_clock_ms_; }
   uint64_t lock_delay_ms_max() const { return lock_delay_ms_max_; }
 
-  /// From now on two nodes may coordinate read-modify-writes of one key at once.
-  void disturbed() { is_calm_ = false; }
-
   uint64_t writes_acked() const { return acked_; }
   uint64_t siblings_max() const { return siblings_max_; }
 
@@ -187,8 +198,9 @@ class Oracle {
     std::unordered_map<Dot, uint32_t, DotHash> numbers;
     std::unordered_map<std::string, uint32_t> by_value;  // value -> write
     std::vector<uint32_t> writes;
-    Dot reaped_floor;                 // the highest that went with a tombstone
-    Knowledge reaped_dots;            // versions that went as they had expired
+    std::unordered_map<std::string, Knowledge> effects;  // by their bytes
+    Dot reaped_floor;                                    // the highest that went with a tombstone
+    Knowledge reaped_dots;                               // versions that went as they had expired
     Knowledge reaped_met;             // by copies that let go, whose nodes may have left since
     uint64_t newest_register_us = 0;  // latest beginning of an acknowledged register write
     uint32_t newest_register = kNone;
@@ -202,6 +214,7 @@ class Oracle {
   };
 
   uint32_t add_dot(uint32_t key, const Dot& dot, const StoreCause& cause);
+  void bind_reply(Write& write, const Dot& dot);
   void bind(uint32_t key, uint32_t dot_number, uint32_t write_number);
   void check_values(uint32_t key, const State& state, const char* where);
   void check_tokens(const std::string& value);
@@ -227,7 +240,6 @@ class Oracle {
   std::vector<KeyHistory> keys_;
   std::vector<Flush> flushes_;
   std::map<Stamp, uint64_t> flush_stamps_;  // when a flush above it was acknowledged
-  bool is_calm_ = true;
   uint64_t lock_delay_ms_max_ = 0;
   uint64_t highest_clock_ms_ = 0;
   uint64_t acked_ = 0;

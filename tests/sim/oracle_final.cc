@@ -43,11 +43,8 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   if (is_covered(history, write.dots.back(), join(met, history.reaped_met))) {
     return;
   }
-  if (!write.is_put() && std::ranges::any_of(history.writes, [&](uint32_t number) {
-        const Write& other = writes_[number];
-        return other.may_delete() && other.applied && other.dots == write.dots;
-      })) {
-    return;  // deleted within its batch
+  if (write.is_coalesced && knows(join(met, history.reaped_met), write.dots.back())) {
+    return;
   }
   if (write.is_put() || !plan_.has_registers(key)) {
     return fail("lost: acknowledged and neither there nor covered by a write that had seen it: " +
@@ -87,7 +84,9 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
       }
     }
     for (const DotRecord& later : history.dots) {
-      const bool acked = later.write != kNone && writes_[later.write].fate == Fate::kAcked;
+      const bool acked =
+          later.write != kNone && writes_[later.write].fate == Fate::kAcked &&
+          (!later.is_logged || &later == &history.dots[writes_[later.write].dots.back()]);
       // A DEL in a cut may be stamped again, as a SET is. It spares a DPUT that came in between.
       const bool is_spared = acked && dot.is_put && !writes_[later.write].is_strict &&
                              writes_[later.write].modification == Modification::kDelete &&
@@ -140,7 +139,7 @@ void Oracle::check_replaced(uint32_t key, const Sibling& sibling, const State& s
 }
 
 void Oracle::check_counter(uint32_t key, const State& state) {
-  if (!is_calm_) {
+  if (!flushes_.empty()) {
     return;
   }
   int64_t acked = 0;
@@ -169,36 +168,18 @@ void Oracle::check_counter(uint32_t key, const State& state) {
   }
 }
 
-/// An APPEND during which no other write that could hide it ran is in all later values.
+/// Every acknowledged APPEND is in the final value.
 void Oracle::check_log(uint32_t key, const State& state) {
-  const KeyHistory& history = keys_[key];
-  const bool was_flushed = std::any_of(flushes_.begin(), flushes_.end(), [](const Flush& flush) {
-    return flush.fate != Fate::kRefused;
-  });
-  if (was_flushed || 2 * plan_.write_quorum(key) <= plan_.replicas || plan_.quorum.is_sloppy) {
+  if (std::ranges::any_of(flushes_,
+                          [](const Flush& flush) { return flush.fate != Fate::kRefused; })) {
     return;
   }
-  const std::string value =
-      state.siblings.empty() ? std::string() : std::string(state.siblings.back().value.bytes());
-  for (uint32_t number : history.writes) {
+  const std::string_view value =
+      state.siblings.empty() ? std::string_view() : state.siblings.back().value.bytes();
+  for (uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
-    if (write.fate != Fate::kAcked || write.dots.empty() ||
-        value.find(write.value) != std::string::npos) {
-      continue;
-    }
-    const Dot dot = history.dots[write.dots.back()].dot;
-    // Dots that are bound to no write may belong to any that ended unknown.
-    const bool alone =
-        std::none_of(history.dots.begin(), history.dots.end(), [&](const DotRecord& other) {
-          if (!(other.dot > dot) ||
-              (other.has_value && other.value.find(write.value) != std::string::npos)) {
-            return false;
-          }
-          return other.write == kNone || (writes_[other.write].invoked_us <= write.acked_us &&
-                                          writes_[other.write].acked_us >= write.invoked_us);
-        });
-    if (alone) {
-      return fail("lost: acknowledged, and alone in its time: " + name(write));
+    if (write.fate == Fate::kAcked && value.find(write.value) == std::string_view::npos) {
+      return fail("lost: acknowledged, and not in the final value: " + name(write));
     }
   }
 }

@@ -69,14 +69,18 @@ bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
     if (other.is_put) {
       return covers;  // a DDEL or DPUT may have covered the register and not this version
     }
-    if (other.modify == kNone || !writes_[other.modify].may_delete() || knows(other.past, top)) {
+    const uint32_t author = other.is_logged ? other.write : other.modify;
+    const bool deletes =
+        author == kNone ? other.is_logged && !other.has_value : writes_[author].may_delete();
+    if (!deletes || knows(other.past, top)) {
       return false;
     }
     // A DEL at the same time that had not met the version.
-    const Write& erasing = writes_[other.modify];
     const bool is_above = std::all_of(newest.dots.begin(), newest.dots.end(),
                                       [&](uint32_t one) { return dots[one].dot < other.dot; });
-    return (covers || is_above) && (erasing.acked_us >= newest.invoked_us || !erasing.is_strict);
+    return (covers || is_above) &&
+           (author == kNone || writes_[author].acked_us >= newest.invoked_us ||
+            !writes_[author].is_strict);
   });
 }
 
@@ -166,7 +170,8 @@ bool Oracle::may_have_expired(const Write& write, uint64_t now_us) const {
 /// An acknowledged write made a version after all that could delete one had ended, and no flush
 /// came.
 bool Oracle::must_be_live(uint32_t key) const {
-  if (!plan_.is_strict(key) || plan_.quorum.is_sloppy || plan_.keys[key] == KeyClass::kShortLived) {
+  if (key >= plan_.common_keys() || !plan_.is_strict(key) || plan_.quorum.is_sloppy ||
+      plan_.keys[key] == KeyClass::kShortLived) {
     return false;
   }
   uint64_t deletes_over_us = 0;

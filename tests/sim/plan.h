@@ -38,6 +38,7 @@ struct Contest {
     kMoves,     // lists of one partition: jobs move from the first to the others
     kBoard,     // a sorted set whose scores change
     kVisitors,  // a HyperLogLog
+    kSerial,    // numbers and a list in one partition, checked for strict serializability
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
@@ -169,11 +170,6 @@ struct Plan {
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            doubt_every_ms == 0 && store_failure_chance == 0 && store_refusal_chance == 0 &&
            load_failure_chance == 0 && disk_trouble_every_ms == 0;
-  }
-  /// Nothing makes two nodes coordinate read-modify-writes of a key at once.
-  bool is_calm() const {
-    return is_peaceful() && flush_every_ms == 0 && ring_change_every_ms == 0 &&
-           copies_change_every_ms == 0;
   }
   /// How long a request that depends on what is there may take where nothing fails: two trips, with
   /// two loads and two stores that stall.

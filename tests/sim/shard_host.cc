@@ -6,8 +6,9 @@
 #include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
-#include "replication/replica/proposal_records.h"
+#include "replication/atomic/log_record.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/message_text.h"
 
 namespace kindred::sim {
 
@@ -23,8 +24,8 @@ ShardHost::ShardHost(SimNode& node, const ShardConfig& config)
       cluster_(node.cluster()),
       index_(config.shard_index),
       shard_(config, node.id(), *this) {
-  await(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
-  await(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
+  repeat(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
+  repeat(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
 }
 
 void ShardHost::start_reaping() {
@@ -34,7 +35,7 @@ void ShardHost::start_reaping() {
 }
 
 /// Begins cycles of some background work from time to time, until the run's end.
-void ShardHost::await(uint32_t every_ms, void (ShardHost::*start)()) {
+void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
   const uint64_t every_us = uint64_t{every_ms} * 1000;
   if (every_us == 0) {
     return;
@@ -43,7 +44,7 @@ void ShardHost::await(uint32_t every_ms, void (ShardHost::*start)()) {
               [this, every_ms, start] {
                 if (!cluster_.is_healing()) {
                   (this->*start)();
-                  await(every_ms, start);
+                  repeat(every_ms, start);
                 }
               });
 }
@@ -59,8 +60,11 @@ void ShardHost::begin(Step step) {
 }
 
 void ShardHost::end() {
-  shard_.wake_clients(node_.now());
   step_ = Step{};
+  for (bool has_worked = true; has_worked;) {
+    has_worked = shard_.run_leaders(node_.now());
+    has_worked = shard_.wake_clients(node_.now()) || has_worked;
+  }
   if (!tick_due_ && shard_.needs_tick()) {
     tick_due_ = true;
     node_.later(Shard::kTickMs * 1000, [this] { tick(); });
@@ -106,14 +110,40 @@ void ShardHost::set_cluster(const std::shared_ptr<const ClusterDocument>& docume
   end();
 }
 
-void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t write) {
+void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t write,
+                       ConnectionId connection, bool shares_turn) {
   Step step;
   step.write = write;
   step.key = cluster_.key_index(operation.key);
   asked_[token] = write;
   begin(step);
-  shard_.submit(token, operation, node_.now());
+  shard_.submit(token, operation, node_.now(), connection);
+  if (!shares_turn) {
+    end();
+  }
+}
+
+void ShardHost::await(const Await& wait) {
+  shard_.await(wait, node_.now());
   end();
+}
+
+void ShardHost::wake(MessageId wait) {
+  node_.wake(wait);
+}
+
+void ShardHost::wake_procedure(uint16_t partition) {
+  shard_.wake_procedure(partition);
+  end();
+}
+
+std::unique_ptr<Procedure> ShardHost::make_procedure(const Operation& operation) {
+  return std::make_unique<ProgramRun>(node_, operation);
+}
+
+void ShardHost::trace(const std::string& text) {
+  cluster_.trace().add(cluster_.queue().now_us(),
+                       "node " + std::to_string(node_.number()) + " " + text);
 }
 
 void ShardHost::submit_scan(ClientToken token, const ScanRequest& request) {
@@ -171,6 +201,7 @@ void ShardHost::set_alive(NodeId peer, bool is_up) {
 void ShardHost::set_storage(StorageTrouble trouble) {
   begin(Step{});
   shard_.set_storage(trouble);
+  is_storage_failing_ = trouble != StorageTrouble::kNone;
   end();
 }
 
@@ -297,8 +328,7 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     cause.modify = asked.kind == OpKind::kModify ? write : kNone;
   }
   cause.restamped_dot = restamped_dot(write);
-  cause.met =
-      join(join(held(index), step_.brought), join(read_by_step(index), proposed_met_[index]));
+  cause.met = join(join(held(index), step_.brought), read_by_step(index));
   if (const auto reverted = reverted_.find(index);
       write != kNone && reverted != reverted_.end() &&
       cluster_.oracle().write(write).invoked_us <= reverted->second.began_us) {
@@ -312,11 +342,16 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
       cause.met = join(cause.met, met);
     }
   }
-  cause.met = join(cause.met, caught_up_by(token, index));
+  if (TableId::kind_of(token) == IdKind::kCatchUp) {
+    cause.met = join(cause.met, snapshots_met_[token]);
+  } else if (TableId::kind_of(token) == IdKind::kLogApply) {
+    cause.met = cluster_.oracle().with_covered(index, cause.met, logged_met_[index], state.context);
+  }
   cause.shown_before = shown(index, is_hint);
   const ActorId actor =
       is_hint ? shard_.hints().actor(key) : shard_.copies().at(key.partition).actor;
   next.met = cluster_.oracle().stored(index, state, actor, cause);
+  loadable_met_[index] = join(loadable_met_[index], next.met);
   next.shown = cluster_.oracle().shown(index, state);
   if (is_hint) {
     gather(index, next.met);
@@ -376,16 +411,24 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   KeptRecord& kept = node_.disk().at(place).visible;
   kept = KeptRecord{std::string(record), nullptr, nullptr};
   State state;
-  if (key.hint_for == kProposals && !record.empty() && decode(key, record, &state)) {
-    kept.proposed = note_proposal(read_proposal(state)->message());
+  if (key.hint_for == kLogRecords && !record.empty() && decode(key, record, &state)) {
+    const LogRecord logged = decode_log_record(state).value();
+    kept.entry = logged.entry;
+    kept.effects = logged.entry ? note_entry(*logged.entry) : KeysMet();
+    if (cluster_.trace().on()) {
+      trace("logs p" + std::to_string(key.partition) +
+            " term=" + std::to_string(logged.promise.term) +
+            " base=" + std::to_string(logged.base.position.index) +
+            (logged.entry ? describe(*logged.entry) : ""));
+    }
   }
   return keep(place, durability, token);
 }
 
 void ShardHost::count_existing(uint32_t place, const State& state) {
-  for (const auto& [key, met] : node_.disk().at(place).visible.proposed) {
-    cluster_.probes().add("proposal_restored");
-    proposed_met_[key] = join(proposed_met_[key], met);
+  if (const SharedEntry& entry = node_.disk().at(place).visible.entry; entry != nullptr) {
+    cluster_.probes().add("log_entry_restored");
+    note_entry(*entry);
   }
   (void)shard_.count_existing(key_at(place), state, node_.now());
 }
@@ -468,8 +511,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   }
   const uint64_t seed = cluster_.plan().seed;
   for (RangeEntry& entry : entries) {
-    if (range.takes_outlines && (seed > 3000 || seed % 16 == 0) &&
-        sibling_count(entry.record) > 2 + seed % 7) {
+    if (range.takes_outlines && sibling_count(entry.record) > 2 + seed % 7) {
       entry.record = kRecordLeftOut;
     }
   }
@@ -503,8 +545,14 @@ void ShardHost::send(NodeId to, const Message& message) {
     cluster_.oracle().fail("a message can't be sent");
     return;
   }
-  // Links deliver at most once; merges don't mind more, a request that is passed on would.
-  const bool may_repeat = !std::holds_alternative<PassOn>(message);
+  if (const std::string line = cluster_.trace().on() ? describe(message) : ""; !line.empty()) {
+    trace("-> " + node_.name_of(to) + " " + line);
+  }
+  // Links deliver at most once. Only messages that carry an operation depend on that.
+  const auto* led = std::get_if<LeaderMessage>(&message);
+  const auto* request = led == nullptr ? nullptr : std::get_if<ExecuteRequest>(led->body);
+  const bool may_repeat = !std::holds_alternative<PassOn>(message) &&
+                          (request == nullptr || request->operation == nullptr);
   node_.send_data(to, builder_.finish(node_.origin()), std::move(ghost), may_repeat);
 }
 
@@ -532,7 +580,8 @@ uint64_t ShardHost::random() {
 }
 
 void ShardHost::reply(ClientToken token, Outcome&& outcome) {
-  node_.answer(token, std::move(outcome), [this](uint32_t key) { return answer_met(key); });
+  const CausalContext shown = outcome.state.context;
+  node_.answer(token, std::move(outcome), [&](uint32_t key) { return answer_met(key, shown); });
 }
 
 /// Nobody asks for one here: cycles do the same.

@@ -34,7 +34,10 @@ class ShardHost final : public ShardPorts {
   uint32_t filling_copies() const { return filling_copies_; }
 
   // Steps. Each tells the oracle's bookkeeping what the step is about, then steps the shard.
-  void submit(ClientToken token, const Operation& operation, uint32_t write);
+  void submit(ClientToken token, const Operation& operation, uint32_t write,
+              ConnectionId connection = kNoConnection, bool shares_turn = false);
+  void await(const Await& wait);
+  void wake_procedure(uint16_t partition);
   void submit_scan(ClientToken token, const ScanRequest& request);
   void receive(NodeId from, const Message& message, const Ghost& ghost);
   void loaded(StoreToken token, uint32_t place);
@@ -74,6 +77,8 @@ class ShardHost final : public ShardPorts {
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void reply_repair(RepairToken token, const RepairReport& report) override;
+  void wake(MessageId wait) override;
+  std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void document_wanted(NodeId holder) override;
   void copies_changed() override;
   bool resolve(std::string_view resolver, const KeyRef& key,
@@ -82,7 +87,7 @@ class ShardHost final : public ShardPorts {
 
  private:
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
-  void await(uint32_t every_ms, void (ShardHost::*start)());
+  void repeat(uint32_t every_ms, void (ShardHost::*start)());
   StoreStatus store_internal(const KeyRef& key, std::string_view record, Durability durability,
                              StoreToken token);
   StoreStatus keep(uint32_t disk_place, Durability durability, StoreToken token);
@@ -107,21 +112,20 @@ class ShardHost final : public ShardPorts {
     uint32_t key = 0;
     Knowledge met;
     uint64_t began_us = 0;  // of what was reverted: when
-    KeysMet others{};       // of a look at several keys
   };
   void begin(Step step);
   void end();
   static Knowledge met_of(const Reading& reading, uint32_t key);
-  std::vector<uint32_t> keys_of(std::span<const LookedKey> keys) const;
   Knowledge held(uint32_t key) const;
   Knowledge shown(uint32_t key, bool by_hints) const;
   void gather(uint32_t key, const Knowledge& met);
   uint32_t place_of(const KeyRef& key) const;
   Knowledge read_by_step(uint32_t key) const;
-  Knowledge answer_met(uint32_t key) const;
-  Knowledge caught_up_by(StoreToken token, uint32_t key);
+  Knowledge answer_met(uint32_t key, const CausalContext& shown);
   Ghost ghost_of(NodeId to, const Message& message);
-  KeysMet note_proposal(const LookedWrite& proposal);
+  KeysMet note_entry(const LogEntry& entry);
+  void note_entries(const Message& message);
+  void trace(const std::string& text);
   uint32_t write_of(uint64_t id);
   uint32_t restamped_dot(uint32_t write) const;
   void note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor);
@@ -134,6 +138,7 @@ class ShardHost final : public ShardPorts {
   Step step_;
   FrameBuilder builder_;
   bool tick_due_ = false;
+  bool is_storage_failing_ = false;
   uint32_t filling_copies_ = 0;
   uint64_t document_epoch_ = 0;
   KeyPartitions partitions_;
@@ -148,10 +153,11 @@ class ShardHost final : public ShardPorts {
   std::unordered_map<uint32_t, uint32_t> first_dot_;           // by SET
   std::unordered_map<uint64_t, Knowledge> snapshots_met_;      // by the id of the catch-up
   std::map<std::pair<NodeId, uint64_t>, Knowledge> snapshots_told_;  // the same of others
-  std::unordered_map<uint32_t, Knowledge> changes_met_;   // by key: what came with changes of it
-  std::unordered_map<uint32_t, Knowledge> proposed_met_;  // the same, with proposals
+  std::unordered_map<uint32_t, Knowledge> logged_met_;    // by key: the events in log entries
+  std::unordered_map<uint32_t, Knowledge> loadable_met_;  // by key: all that was stored or fetched
+  std::unordered_map<uint32_t, Knowledge> leaders_met_;   // by key: what came with reads at leaders
   KeysMet range_ghosts_;                                  // of the reply being taken in
-  std::map<std::pair<NodeId, uint64_t>, std::vector<uint32_t>> looked_at_;  // by asker and its look
+  std::map<std::pair<NodeId, uint64_t>, uint32_t> fetched_;  // by requester and id: the key
 };
 
 }  // namespace kindred::sim

@@ -14,6 +14,10 @@ Knowledge ShardHost::held(uint32_t key) const {
       all = join(all, disk.at(place).visible.met);
     }
   }
+  // While the engine takes no writes, reads merge committed effects from the log.
+  if (is_storage_failing_ && logged_met_.contains(key)) {
+    all = join(all, logged_met_.at(key));
+  }
   return step_.gathered_key == key ? join(all, step_.gathered) : all;
 }
 
@@ -29,19 +33,7 @@ Knowledge ShardHost::shown(uint32_t key, bool by_hints) const {
 }
 
 Knowledge ShardHost::met_of(const Reading& reading, uint32_t key) {
-  Knowledge all = reading.key == key ? reading.met : nullptr;
-  for (const auto& [other, met] : reading.others) {
-    all = other == key ? join(all, met) : all;
-  }
-  return all;
-}
-
-std::vector<uint32_t> ShardHost::keys_of(std::span<const LookedKey> keys) const {
-  std::vector<uint32_t> indices;
-  for (const LookedKey& looked : keys) {
-    indices.push_back(cluster_.key_index(looked.key));
-  }
-  return indices;
+  return reading.key == key ? reading.met : nullptr;
 }
 
 /// What the read that this step goes on with has gathered. Steps that may be about any op (a tick,
@@ -66,8 +58,7 @@ Knowledge ShardHost::read_by_step(uint32_t key) const {
 /// The write that a request under way is about, whatever step it goes on in.
 uint32_t ShardHost::write_of(uint64_t id) {
   const IdKind kind = TableId::kind_of(id);
-  const Origin* origin =
-      kind == IdKind::kCoordinated || kind == IdKind::kBatch ? shard_.origin_of(id) : nullptr;
+  const Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
   if (origin == nullptr) {
     return kNone;
   }
@@ -95,8 +86,7 @@ void ShardHost::note_reverted(uint32_t key, const Knowledge& met) {
   reverted = Reading{key, join(reverted.met, met), cluster_.queue().now_us()};
 }
 
-/// A SET is stamped again as the first round left it; a read-modify-write is computed again
-/// instead, on all that its copy holds.
+/// A SET that is stamped again descends from its first round.
 uint32_t ShardHost::restamped_dot(uint32_t write) const {
   const auto first = first_dot_.find(write);
   return first == first_dot_.end() ? kNone : first->second;
@@ -115,41 +105,62 @@ void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, Actor
 }
 
 /// What the answer to a read of `key` shows.
-Knowledge ShardHost::answer_met(uint32_t key) const {
+Knowledge ShardHost::answer_met(uint32_t key, const CausalContext& shown) {
   if (step_.is_answer) {
     return step_.answer;
   }
   if (auto place = reading_.find(step_.id); place != reading_.end()) {
     return met_of(place->second, key);
   }
-  return step_.key != kNone ? held(key) : join(held(key), read_by_step(key));
+  if (step_.key != kNone) {
+    return held(key);
+  }
+  return cluster_.oracle().with_covered(key, join(held(key), read_by_step(key)),
+                                        join(leaders_met_[key], loadable_met_[key]), shown);
 }
 
-/// Or an offer. Its events are met by who holds it, before any copy stores them.
-ShardHost::KeysMet ShardHost::note_proposal(const LookedWrite& proposal) {
+/// Returns the events that the entry's effects carry. Its leader is always the first to get here.
+ShardHost::KeysMet ShardHost::note_entry(const LogEntry& entry) {
   KeysMet all;
-  for (const RangeEntry& entry : proposal.entries) {
-    const uint32_t key = cluster_.key_index(entry.key);
-    Knowledge& met = proposed_met_[key];
-    State state;
-    const bool is_read = decode(entry.key, entry.record, &state);
-    const Dot dot = proposal.is_offer ? state.siblings.front().dot : proposal.dot;
-    if (is_read && !state.context.covers(dot)) {  // the transaction only read it
-      met = join(join(held(key), read_by_step(key)), met);
-    } else if (is_read && cluster_.oracle().number_of(key, dot) == kNone) {
+  for (const KeyEffect& effect : entry.effects) {
+    const uint32_t key = cluster_.key_index(effect.key.ref());
+    Knowledge& met = cluster_.oracle().events_of(key, effect);
+    if (met == nullptr) {
+      State state;
+      if (!decode(effect.key.ref(), effect.record.bytes(), &state)) {
+        cluster_.oracle().fail("a log entry holds an effect that cannot be decoded");
+      }
+      if (!effect.through.is_zero()) {
+        state.context.raise(effect.through.actor, effect.through.stamp);
+      }
       StoreCause cause;
-      cause.modify = write_of(proposal.id);
-      cause.met = join(join(held(key), read_by_step(key)), met);
+      cause.met = join(join(held(key), loadable_met_[key]), logged_met_[key]);
       cause.shown_before = shown(key, /*by_hints=*/false);
-      state.context.raise(dot.actor, dot.stamp);
-      met = cluster_.oracle().stored(key, state, dot.actor, cause);
+      met = cluster_.oracle().logged(
+          key, state, log_actor_of(shard_.copies().at(key_at(key).partition).actor), cause);
     }
+    logged_met_[key] = join(logged_met_[key], met);
     all.emplace_back(key, met);
   }
   return all;
 }
 
+void ShardHost::note_entries(const Message& message) {
+  if (const auto* led = std::get_if<LeaderMessage>(&message)) {
+    std::visit(
+        [this](const auto& body) {
+          if constexpr (requires { body.entries; }) {
+            for (const SharedEntry& entry : body.entries) {
+              note_entry(*entry);
+            }
+          }
+        },
+        *led->body);
+  }
+}
+
 void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost) {
+  note_entries(message);
   Step step;
   step.brought = ghost.met;
   if (const auto* ack = std::get_if<ReplicateAck>(&message)) {
@@ -158,31 +169,13 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
     step.id = fetched->id;
     if (auto place = reading_.find(fetched->id); place != reading_.end() && fetched->has_record) {
       place->second.met = join(place->second.met, ghost.met);
+      Knowledge& loadable = loadable_met_[place->second.key];
+      loadable = join(loadable, ghost.met);
     }
     step.brought = nullptr;
-    const auto reading = reading_.find(fetched->id);
-    if (TableId::kind_of(fetched->id) == IdKind::kLateWrite && reading != reading_.end()) {
-      // It is merged as if it had been sent, and then the changes that waited for it.
-      step.entries.assign(changes_met_.begin(), changes_met_.end());
-      step.entries.emplace_back(reading->second.key, ghost.met);
-    }
   } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
     step.key = cluster_.key_index(fetch->key);
-  } else if (const auto* look = std::get_if<Look>(&message)) {
-    step.key = cluster_.key_index(look->keys.front().key);
-    looked_at_[{from, look->id}] = keys_of(look->keys);
-  } else if (const auto* looked = std::get_if<LookReply>(&message)) {
-    step.id = looked->id;
-    if (auto place = reading_.find(looked->id); place != reading_.end()) {
-      for (const auto& [key, met] : ghost.entries) {
-        place->second.others.emplace_back(key, met);
-      }
-    }
-  } else if (const auto* written = std::get_if<LookedWrite>(&message)) {
-    for (const auto& [key, met] : ghost.entries) {
-      Knowledge& all = changes_met_[key];
-      all = written->follows.empty() ? all : join(all, met);
-    }
+    fetched_[{from, fetch->id}] = step.key;
   } else if (const auto* asked = std::get_if<DifferenceFetch>(&message)) {
     step.key = cluster_.key_index(asked->key);
   } else if (const auto* page = std::get_if<DifferenceReply>(&message)) {
@@ -190,10 +183,6 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
     step.brought = nullptr;
     snapshots_met_[page->id] =
         join(snapshots_met_[page->id], page->page == 0 ? ghost.met : nullptr);
-  } else if (std::holds_alternative<Proposal>(message)) {
-    for (const auto& [key, met] : ghost.entries) {
-      proposed_met_[key] = join(proposed_met_[key], met);
-    }
   } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
     step.write = ghost.write;
     step.key = cluster_.key_index(pass_on->operation->key);
@@ -203,26 +192,20 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
     step.write = write_of(answer->id);
     step.is_answer = answer->status == PassOnStatus::kDone;  // else it may be run here now
     step.answer = ghost.met;
+  } else if (std::holds_alternative<LeaderMessage>(message)) {
+    for (const auto& [key, met] : ghost.entries) {
+      leaders_met_[key] = join(leaders_met_[key], met);
+    }
   }
   begin(step);
-  range_ghosts_ = step.entries.empty() ? ghost.entries : step.entries;
+  range_ghosts_ = ghost.entries;
   shard_.receive(from, message, node_.now());
   range_ghosts_.clear();
   end();
 }
 
-/// What a catch-up stores was met by the snapshot that its first page told of. Then come the
-/// changes that waited for it.
-Knowledge ShardHost::caught_up_by(StoreToken token, uint32_t key) {
-  if (TableId::kind_of(token) == IdKind::kCatchUp) {
-    return snapshots_met_[token];
-  }
-  const bool has_waited = TableId::kind_of(token) == IdKind::kLookedWrite &&
-                          TableId::kind_of(step_.id) == IdKind::kCatchUp;
-  return has_waited ? changes_met_[key] : nullptr;
-}
-
 Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
+  note_entries(message);
   Ghost ghost;
   if (const auto* replicate = std::get_if<Replicate>(&message)) {
     const uint32_t key = cluster_.key_index(replicate->key);
@@ -234,10 +217,6 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
       ghost.met = met;
     } else {
       ghost.met = read_by_step(key);
-      if (TableId::kind_of(step_.id) == IdKind::kBatch) {
-        ghost.met =
-            join(ghost.met, held(key));  // owners that refused a write get this copy's state
-      }
       step_.brought = join(step_.brought, ghost.met);
     }
   } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
@@ -247,41 +226,26 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
       place->second = Reading{key, held(key), cluster_.queue().now_us()};
       reading_order_.push_back(fetch->id);
     }
-  } else if (const auto* look = std::get_if<Look>(&message)) {
-    auto [place, is_new] = reading_.try_emplace(look->id);
-    if (is_new) {
-      place->second.key = kNone;
-      place->second.began_us = cluster_.queue().now_us();
-      for (const uint32_t key : keys_of(look->keys)) {
-        place->second.others.emplace_back(key, held(key));
-      }
-      reading_order_.push_back(look->id);
-    }
-  } else if (const auto* looked = std::get_if<LookReply>(&message)) {
-    for (const uint32_t key : looked_at_[{to, looked->id}]) {
-      ghost.entries.emplace_back(key, held(key));
-    }
-  } else if (const auto* written = std::get_if<LookedWrite>(&message);
-             written != nullptr && written->is_offer) {
-    ghost.entries = note_proposal(*written);
-  } else if (written != nullptr) {
-    for (const RangeEntry& entry : written->entries) {
-      const uint32_t key = cluster_.key_index(entry.key);
-      ghost.entries.emplace_back(key, held(key));
-    }
-  } else if (const auto* proposal = std::get_if<Proposal>(&message)) {
-    ghost.entries = note_proposal(*proposal);
   } else if (const auto* pass_on = std::get_if<PassOn>(&message)) {
     ghost.write = write_of(pass_on->id);
   } else if (const auto* answer = std::get_if<PassOnReply>(&message)) {
-    if (auto place = passed_in_.find({to, answer->id}); place != passed_in_.end()) {
-      ghost.met = answer_met(place->second.key);
+    if (auto place = passed_in_.find({to, answer->id});
+        place != passed_in_.end() && answer->outcome != nullptr) {
+      ghost.met = answer_met(place->second.key, answer->outcome->state.context);
+    }
+  } else if (const auto* led = std::get_if<LeaderMessage>(&message)) {
+    // The reply to a read does not name its key.
+    const auto* reply = std::get_if<ExecuteReply>(led->body);
+    const bool is_read =
+        reply != nullptr && reply->outcome && !reply->outcome->state.never_written();
+    for (uint32_t key = 0; is_read && key < cluster_.plan().common_keys(); ++key) {
+      ghost.entries.emplace_back(key, answer_met(key, reply->outcome->state.context));
     }
   } else if (const auto* page = std::get_if<DifferenceReply>(&message)) {
     Knowledge& met = snapshots_told_[{to, page->id}];  // the copy may have lost some of it since
     ghost.met = met = join(met, step_.key == kNone ? nullptr : held(step_.key));
-  } else if (std::holds_alternative<FetchReply>(message)) {
-    ghost.met = step_.key == kNone ? nullptr : held(step_.key);
+  } else if (const auto* fetched = std::get_if<FetchReply>(&message)) {
+    ghost.met = held(fetched_.at({to, fetched->id}));
   } else if (const auto* range = std::get_if<FetchRangeReply>(&message)) {
     for (const RangeEntry& entry : range->entries) {
       const uint32_t key = cluster_.key_index(entry.key);

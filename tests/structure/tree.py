@@ -6,7 +6,7 @@ import re
 import subprocess
 
 CPP = (".cc", ".h", ".c")
-BINARY = (".png", ".bin", ".gz", ".ico")
+BINARY = (".png", ".bin", ".gz", ".xz", ".ico")
 
 
 class Tree:

@@ -20,7 +20,7 @@ MEANINGS = {
 HOMES = {
     "round": [
         (r"replication/(core|ports|reaping|repair|replica)/|protocol/(peer|record)/", r".*"),
-        (r"replication/(causal|coordinator|hints|shard|types)/|server/(storage/|node/shard_driver)",
+        (r"replication/(atomic|causal|coordinator|hints|shard|types)/|server/(storage/|node/shard_driver)",
          r"[Rr]ounds?|(see|knows)_round|note_round_known|record_without_round"),
         (r"", r".*([Rr]ound_?([Mm]ark|Call|Reply|Vote)|round_trip).*|reap_rounds|rounds_disbelieved"),
     ],
@@ -33,7 +33,7 @@ HOMES = {
         (r"", r"kWhole|kNotWhole|not_whole|(all_copies|is_source)_whole|whole_(copies|holder)"),
         (r"replication/membership/|server/node/node_membership", r"(is|set|all)_whole_?|kWholeFlag"),
         (r"replication/(coordinator/reads|ports/operation|repair/fill|replica/replica)"
-         r"|protocol/peer/message_|server/(commands/versions|node/node(\.h|_membership|_questions))",
+         r"|protocol/peer/operation_bytes|server/(commands/versions|node/node(\.h|_membership|_questions))",
          r"whole"),
     ],
     "together": [

@@ -60,7 +60,7 @@ void check_payload(std::string_view payload, uint32_t message_count) {
   while (const Message* message = reader.next()) {
     require(builder.append(*message));
   }
-  if (reader.failed() || reader.skipped_count() > 0 || message_count == 0) {
+  if (reader.failed() || message_count == 0) {
     return;
   }
   const std::string_view again = builder.finish(FrameOrigin{kCluster, 1});

@@ -14,6 +14,7 @@
 #include "protocol/record/record.h"
 #include "protocol/record/saved_copy.h"
 #include "protocol/record/state_bytes.h"
+#include "replication/atomic/log_record.h"
 
 namespace kindred {
 namespace {
@@ -38,6 +39,10 @@ void check_state(std::string_view bytes) {
   State merged = merge(state, again);
   merged.round = state.round;  // a label of the whole, which merges leave to their callers
   require(merged == state && includes(state, again) && digest(state) == digest(again));
+  if (const auto log = decode_log_record(state)) {
+    const State encoded = encode_log_record(*log);
+    require(encode_log_record(decode_log_record(encoded).value()) == encoded);
+  }
 }
 
 void check_record(std::string_view record) {

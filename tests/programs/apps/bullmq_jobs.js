@@ -1,4 +1,4 @@
-// BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded PREFIX
+// BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded | spread PREFIX
 const assert = require("node:assert/strict");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { rounds, run, until } = require("./rounds");
@@ -77,6 +77,25 @@ const roles = {
     assert.ok(queued - WAITING >= WORKED_OFF / 10, "the producer gets its turns");
     assert.equal(await queue.getCompletedCount(), done.length);
     assert.equal(await queue.getJobCountByTypes("waiting", "active"), queued - done.length);
+  },
+
+  // Each node has a producer and a worker.
+  async spread({ prefix }) {
+    const JOBS = 4000;
+    const nodes = process.env.REDIS_URLS.split(",").map((url) => ({ prefix, connection: { url } }));
+    const [done, errors] = [[], []];
+    const queues = nodes.map((options) => new Queue("spread", options));
+    for (const options of nodes) {
+      new Worker("spread", async (job) => void done.push(job.data.number), { ...options, concurrency: 50 })
+        .on("error", (error) => errors.push(error.message));
+    }
+    let queued = 0;
+    await Promise.all(queues.map(async (queue) => {
+      while (queued < JOBS) await queue.add("plain", { number: queued++ });
+    }));
+    await until(async () => (await queues[0].getCompletedCount()) === JOBS);
+    assert.deepEqual(errors, []);
+    assert.deepEqual(done.sort((a, b) => a - b), [...Array(JOBS).keys()], "each job runs once");
   },
 
   async later(options) {

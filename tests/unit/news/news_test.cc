@@ -80,7 +80,7 @@ class News : public testing::Test {
   void see_down(NodeId id, NodeId down) {
     std::vector<NewsPeer> peers;
     for (const NodeId other : {id % 3 + 1, (id + 1) % 3 + 1}) {
-      peers.push_back({other, other != down, true});
+      peers.push_back({other, other != down});
     }
     at(id).feed->set_peers(peers, now_);
     at(id).polls.set_peers(peers);

@@ -91,18 +91,16 @@ TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
   node.ports.load_status = LoadStatus::kPending;
   const ClientToken read = node.submit(Node::read(1));
   const ClientToken write = node.submit(Node::set("v"));
-  const ClientToken running = node.submit(Node::modify(Modification::kIncrement, 1));
-  const ClientToken queued = node.submit(Node::modify(Modification::kIncrement, 1));
-  ASSERT_EQ(node.ports.loads.size(), 3U);
+  ASSERT_EQ(node.ports.loads.size(), 2U);
   node.shard().found_corrupt(Node::key("k"));
   node.ports.load_status = LoadStatus::kLoaded;
   for (const Loading& load : std::vector<Loading>(node.ports.loads)) {
     node.shard().loaded(load.token, LoadStatus::kLoaded, State{}, node.now);
   }
-  for (ClientToken token : {read, write, running, queued}) {
+  for (ClientToken token : {read, write}) {
     EXPECT_FALSE(node.replied(token));
   }
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 4U) << "another replica runs them";
+  EXPECT_EQ(node.ports.take<PassOn>().size(), 2U) << "another replica runs them";
   ASSERT_EQ(node.ports.stores.size(), 1U);
   EXPECT_EQ(node.ports.stores[0].key.hint_for, kRoundMarks) << "the loss, and none of the writes";
 }
@@ -123,12 +121,12 @@ TEST(Quarantine, LeavesTheCopyFillingAfterACrash) {
   EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
 }
 
-TEST(Quarantine, OfAMarkOrAProposalLeavesTheCopyFillingAfterACrash) {
+TEST(Quarantine, OfAMarkOrALogRecordLeavesTheCopyFillingAfterACrash) {
   for (const bool is_mark : {true, false}) {
     Node node;
     const KeyPartitions partitions(kPartitions);
     node.shard().found_corrupt(is_mark ? KeyRef::round_mark(kPartition, partitions)
-                                       : KeyRef::proposal(kPartition, partitions, 1));
+                                       : KeyRef::log_record(kPartition, partitions, 1));
     EXPECT_EQ(after_a_crash(node), CopyState::kFilling) << is_mark;
   }
 }

@@ -39,6 +39,7 @@ void Peer::load(const KeyRef& key, StoreToken token) {
 void World::restart(NodeId id) {
   auto restarted = std::make_unique<Peer>(*this, id);
   restarted->engine() = std::exchange(peer(id).engine(), {});
+  std::erase_if(restarted->engine(), [](const auto& entry) { return entry.second.empty(); });
   std::swap(peers[id - 1], restarted);
   ended_peers.push_back(std::move(restarted));
   now.cluster_ms += 100;
@@ -55,6 +56,17 @@ void World::restart(NodeId id) {
 void Peer::document_wanted(NodeId) {
   if (world_.pulls_documents) {
     world_.later([this] { world_.install_document(world_.peer(id_)); });
+  }
+}
+
+std::unique_ptr<Procedure> Peer::make_procedure(const Operation& operation) {
+  return world_.make_procedure ? world_.make_procedure(operation) : nullptr;
+}
+
+void Peer::end_turn() {
+  for (bool is_busy = true; is_busy;) {
+    is_busy = shard_.run_leaders(world_.now);
+    is_busy = shard_.wake_clients(world_.now) || is_busy;
   }
 }
 

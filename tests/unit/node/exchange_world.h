@@ -23,6 +23,18 @@ inline constexpr uint16_t kPartition = 1;
 
 class World;
 
+/// The body of a leader message if it has this type, otherwise null.
+template <typename Body>
+const Body* leader_body(const Message& message) {
+  const auto* leader = std::get_if<LeaderMessage>(&message);
+  return leader == nullptr ? nullptr : std::get_if<Body>(leader->body);
+}
+
+inline bool carries_entries(const Message& message) {
+  const auto* append = leader_body<AppendRequest>(message);
+  return append != nullptr && !append->entries.empty();
+}
+
 /// A node with one shard. Storage answers in its own time, after the step.
 class Peer final : public ShardPorts {
  public:
@@ -48,11 +60,21 @@ class Peer final : public ShardPorts {
   }
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
-  StoreStatus store(const KeyRef& key, std::string_view record, Durability, StoreToken) override {
+  StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
+                    StoreToken) override {
     std::string stored;
     encode_stored_key(key, &stored);
     if (refuses_stores) {
       return StoreStatus::kFailed;
+    }
+    if (key.hint_for == kLogRecords && !record.empty()) {
+      log_durability = durability;
+      if (stalls_log) {
+        return StoreStatus::kPending;
+      }
+    }
+    if (key.hint_for == 0 && stalls_data) {
+      return StoreStatus::kPending;
     }
     ++stores;
     engine_[stored] = record;
@@ -79,13 +101,19 @@ class Peer final : public ShardPorts {
                std::string*) override {
     return false;
   }
+  std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   uint64_t random() override;
+  /// Does what a worker does at the end of each turn of its event loop.
+  void end_turn();
 
   std::map<RepairToken, RepairReport> reports;
   std::map<ClientToken, Outcome> outcomes;
   std::map<ClientToken, ScanPage> pages;
   KeyPartitions partitions{kPartitions};  // as the document installed last has them
   bool refuses_stores = false;
+  bool stalls_log = false;                          // log records never reach the engine
+  bool stalls_data = false;                         // keys never reach the engine
+  Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
 
  private:
@@ -144,7 +172,7 @@ class World {
   /// As the document is now.
   void install_document(Peer& one) {
     one.partitions = document.partitions();
-    one.shard().set_cluster(std::make_shared<ClusterDocument>(document), CopyState::kWhole, now);
+    one.shard().set_cluster(std::make_shared<ClusterDocument>(document), fresh_copies, now);
   }
   /// The process ends and starts again on what its engine holds, which is taken for all it had.
   void restart(NodeId id);
@@ -155,13 +183,24 @@ class World {
     now.mono_us += Shard::kTickMs * 1000;
     for (auto& one : peers) {
       one->shard().tick(now);
+      one->end_turn();
     }
   }
+  void end_turns() {
+    for (auto& one : peers) {
+      one->end_turn();
+    }
+  }
+  void deliver_next() {
+    const auto event = std::move(events.front());
+    events.pop_front();
+    event();
+    end_turns();
+  }
   void deliver_all() {
+    end_turns();
     while (!events.empty()) {
-      const auto event = std::move(events.front());
-      events.pop_front();
-      event();
+      deliver_next();
     }
   }
   /// Delivers and ticks for so long.
@@ -225,7 +264,9 @@ class World {
   /// Takes each message on its way; calling `arrival` hands it to its receiver.
   std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
       [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
-  bool pulls_documents = false;  // who wants a newer document gets it
+  bool pulls_documents = false;                // who wants a newer document gets it
+  CopyState fresh_copies = CopyState::kWhole;  // see Shard::set_cluster()
+  std::function<std::unique_ptr<Procedure>(const Operation&)> make_procedure;
   ClusterDocument document;
   uint64_t randoms = 0;
   std::function<void(NodeId from, const Message&)> observe;  // each message sent

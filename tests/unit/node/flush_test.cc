@@ -40,7 +40,7 @@ TEST(Flush, AReplicaRefusesOlderWritesAndReportsIt) {
 
 // The coordinator has not heard of the flush yet; the replicas have.
 TEST(Flush, ASetThatWasRefusedIsStampedAboveIt) {
-  Node node;
+  MinorityNode node;
   const ClientToken token = node.submit(Node::set("v"));
   const Dot flush{stamp_ms_from(node.now, 300), UINT64_MAX};
   for (const Sent& write : node.ports.take<Replicate>()) {

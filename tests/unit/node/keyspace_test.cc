@@ -144,17 +144,6 @@ TEST(Keyspaces, OwnNumbersRuleTheQuorum) {
   EXPECT_TRUE(node.replied(write));
 }
 
-// R=3 and W=1: only a read of all meets what one copy acknowledged.
-TEST(Keyspaces, AReadModifyWriteReadsForTheKeyspacesW) {
-  Keyspace keyspace = keyspace_of_k();
-  keyspace.read = 1;
-  keyspace.write = 1;
-  Node node;
-  node.set_keyspaces({keyspace});
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  EXPECT_EQ(node.ports.take<Look>().size(), 2U);
-}
-
 TEST(Keyspaces, ASetWithoutRegistersReplacesWhatAReadShows) {
   Node node;
   node.set_keyspaces({without_registers()});
@@ -217,14 +206,16 @@ TEST(Keyspaces, ACopyIsFilledForTheLowestW) {
   ShardConfig config = Node::default_config();
   config.quorum.write = 3;
   Keyspace keyspace = keyspace_of_k();
-  Node node({1, 2, 3}, config);
+  Node node({1, 2, 3, 4}, config);
   keyspace.write = 1;
   node.set_keyspaces({keyspace});
   node.shard().found_corrupt(Node::key("lost"));
   node.pass_ms(200);
-  answer_range(node, range_requests(node).at(0), {}, true);
-  node.pass_ms(200);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  for (int source = 0; source < 2; ++source) {
+    answer_range(node, range_requests(node).at(0), {}, true);
+    node.pass_ms(200);
+    EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  }
   answer_range(node, range_requests(node).at(0), {}, true);
   node.pass_ms(200);
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);

@@ -5,8 +5,7 @@
 
 #include "tests/unit/node/node.h"
 
-// Strings of many megabytes at their coordinator: changed on another thread, waited for as long as
-// they move, refused where they don't fit.
+// Requests on very large strings wait while data is being transferred, and fail if it does not fit.
 
 namespace kindred {
 namespace {
@@ -17,118 +16,33 @@ class LargeString : public ::testing::Test {
  protected:
   static constexpr int64_t kBytes = 5 << 20;
 
-  void hold_large() {
-    node_.ports.hold("k",
-                     register_state({stamp_ms_from(node_.now, -5), 9}, std::string(kBytes, 'v')));
-  }
   ClientToken append() { return node_.submit(Node::modify(Modification::kAppend, 0, "!")); }
-  void answer_looks() {
-    for (const Sent& look : node_.ports.take<Look>()) {
-      node_.answer_look(look, {node_.ports.held("k")});
-    }
+
+  /// Runs the one job that the node has given to another thread.
+  static void finish_job(Node& node) {
+    const auto jobs = std::exchange(node.ports.asides, {});
+    ASSERT_EQ(jobs.size(), 1U);
+    jobs[0].compute(
+        [&](uint64_t, const State& state) { return Value::copied(node.ports.records.add(state)); });
+    jobs[0].then(node.now);
+    node.pass_ms(5);
   }
-  /// What the other thread and the driver do.
-  void finish_aside() {
-    ASSERT_EQ(node_.ports.asides.size(), 1U);
-    const LargeRecordPorts::Aside work = std::exchange(node_.ports.asides, {}).front();
-    work.compute([this](uint64_t, const State& state) {
-      return Value::copied(node_.ports.records.add(state));
-    });
-    work.then(node_.now);
-  }
-  void ack_writes() {
-    for (const Sent& write : node_.ports.take<LookedWrite>()) {
-      node_.ack_looked(write);
-    }
+  static ClientToken append_large(Node& node) {
+    return node.submit(Node::modify(Modification::kAppend, 0, std::string(kBytes, 'v')));
   }
 
   Node node_;
 };
 
-TEST_F(LargeString, IsChangedAsideAndWrittenWithTheDotThatWasTold) {
-  hold_large();
-  const ClientToken token = append();
-  const Sent look = node_.ports.take<Look>().at(0);
-  node_.answer_look(look, {node_.ports.held("k")});
-  EXPECT_TRUE(node_.ports.stores.empty());
-  finish_aside();
-  ack_writes();
-  EXPECT_EQ(node_.outcome(token).integer, kBytes + 1);
-  const State held = node_.ports.held("k");
-  EXPECT_EQ(held.siblings.at(0).dot, look.as<Look>()->dot);
-  EXPECT_TRUE(held.siblings.at(0).value.bytes().ends_with("v!"));
-}
-
-TEST_F(LargeString, WhatWasComputedOnAValueThatHasBeenReplacedIsNotWritten) {
-  hold_large();
-  const ClientToken token = append();
-  answer_looks();
-  node_.submit(Node::set("small"));
-  finish_aside();
-  answer_looks();
-  ack_writes();
-  EXPECT_EQ(node_.outcome(token).integer, 6);
-  EXPECT_EQ(text(node_.ports.held("k").siblings.at(0).value), "small!");
-}
-
-TEST_F(LargeString, IsComputedAgainWhereAnOlderWriteOfAnotherNodeTurnedUp) {
-  hold_large();
-  const ClientToken token = append();
-  answer_looks();
-  node_.ports.hold("k",
-                   register_state({stamp_ms_from(node_.now, -3), 8}, std::string(kBytes + 7, 'w')));
-  finish_aside();
-  EXPECT_TRUE(node_.ports.stores.empty());
-  finish_aside();
-  ack_writes();
-  EXPECT_EQ(node_.outcome(token).integer, kBytes + 8);
-}
-
-TEST_F(LargeString, ARequestThatMakesOneWaitsForABatchOfItsOwn) {
-  const ClientToken first = append();
-  const ClientToken second = append();
-  const ClientToken grows = node_.submit(Node::modify(Modification::kSetRange, kBytes, "x"));
-  for (const ClientToken token : {first, second}) {
-    answer_looks();
-    ack_writes();
-    EXPECT_TRUE(node_.replied(token));
-  }
-  EXPECT_FALSE(node_.replied(grows));
-  answer_looks();
-  finish_aside();
-  ack_writes();
-  EXPECT_EQ(node_.outcome(grows).integer, kBytes + 1);
-}
-
-TEST_F(LargeString, OneThatIsOutrunAgainAndAgainIsRefusedWithNothingApplied) {
-  hold_large();
-  const ClientToken token = append();
-  for (int tries = 0; tries < 3; ++tries) {
-    answer_looks();
-    node_.pass_ms(25);
-    const LookedKey key{Node::key("k"), 0};
-    node_.shard().receive(3, Look{7, kEpoch, {stamp_ms_from(node_.now, 1), 77}, {&key, 1}},
-                          node_.now);
-    node_.pass_ms(25);
-    finish_aside();
-  }
-  answer_looks();
-  EXPECT_EQ(node_.outcome(token).code, OutcomeCode::kOverloaded);
-  EXPECT_TRUE(node_.ports.stores.empty());
-}
-
 TEST_F(LargeString, RequestsWaitForAsLongAsTheirKeyMovesAtAnyNode) {
   const ClientToken read = node_.submit(Node::read());
-  const ClientToken changed = append();
   for (int tenth = 0; tenth < 50; ++tenth) {
     node_.ports.moved[Node::key("k").hash] = node_.now.mono_us;
     node_.pass_ms(100);
   }
   EXPECT_FALSE(node_.replied(read));
-  EXPECT_FALSE(node_.replied(changed));
   node_.pass_ms(3100);
   EXPECT_EQ(node_.outcome(read).code, OutcomeCode::kNoQuorumRead);
-  EXPECT_EQ(node_.outcome(changed).code, OutcomeCode::kNoQuorumRead);
 }
 
 TEST_F(LargeString, ARequestThatWasLostEndsThoughOthersKeepItsKeyMoving) {
@@ -155,6 +69,36 @@ TEST_F(LargeString, ACopyWithoutRoomForOneKeepsItsActor) {
   EXPECT_EQ(node_.actor(), actor);
 }
 
+TEST_F(LargeString, ALeaderComputesAndEncodesItOnAnotherThreadInOrder) {
+  Node leader({1});
+  const ClientToken first = append_large(leader);
+  const ClientToken second = leader.submit(Node::modify(Modification::kAppend, 0, "!"));
+  leader.pass_ms(3000);
+  finish_job(leader);
+  EXPECT_FALSE(leader.replied(first));
+  finish_job(leader);
+  EXPECT_EQ(leader.outcome(first).integer, kBytes);
+  finish_job(leader);
+  finish_job(leader);
+  EXPECT_EQ(leader.outcome(second).integer, kBytes + 1);
+}
+
+TEST_F(LargeString, AJobThatOutlivesItsLeaderChangesNothing) {
+  for (const bool is_encoding : {false, true}) {
+    Node leader({1});
+    const ClientToken token = append_large(leader);
+    if (is_encoding) {
+      finish_job(leader);
+    }
+    leader.shard().set_storage(StorageTrouble::kFull);
+    leader.pass_ms(1100);
+    EXPECT_NE(leader.outcome(token).code, OutcomeCode::kOk);
+    leader.shard().set_storage(StorageTrouble::kNone);
+    finish_job(leader);
+    EXPECT_TRUE(leader.ports.stores.empty());
+  }
+}
+
 TEST_F(LargeString, AScanWaitsForAsLongAsAnyKeyMoves) {
   constexpr ClientToken kToken = 99;
   node_.shard().submit_scan(kToken, ScanRequest{}, node_.now);
@@ -171,10 +115,12 @@ TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhereTheDiskHasNoRoomForIt) {
   node_.ports.room_bytes = kBytes / 2;
   const std::string value(kBytes, 'v');
   EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoRoomForRecord);
-  const ClientToken conditional = node_.submit(Node::modify(Modification::kSet, 0, value));
-  answer_looks();
-  finish_aside();
-  EXPECT_EQ(node_.outcome(conditional).code, OutcomeCode::kNoRoomForRecord);
+  Node leader({1});
+  leader.ports.room_bytes = kBytes * 3 / 2;  // The log needs room too.
+  const ClientToken conditional = leader.submit(Node::modify(Modification::kSet, 0, value));
+  finish_job(leader);
+  EXPECT_EQ(leader.outcome(conditional).code, OutcomeCode::kNoRoomForRecord);
+  EXPECT_TRUE(leader.ports.stores.empty());
   EXPECT_TRUE(node_.ports.stores.empty());
   EXPECT_TRUE(node_.ports.take<Replicate>().empty());
 }

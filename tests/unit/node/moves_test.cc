@@ -131,12 +131,10 @@ TEST(Moves, WhatWaitsForTheEngineIsPassedOnToo) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
   node.submit(Node::set("v"));
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  node.submit(Node::modify(Modification::kIncrement, 1));
   const std::vector<Loading> loads = node.ports.loads;
-  ASSERT_EQ(loads.size(), 2U) << "the second of the same key waits for the first";
+  ASSERT_EQ(loads.size(), 1U);
   node.reown({2, 3, 4}, kMoved);
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 3U);
+  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
   for (const Loading& load : loads) {
     node.shard().loaded(load.token, LoadStatus::kLoaded, State{}, node.now);
   }
@@ -152,96 +150,6 @@ TEST(Moves, APassedOnRequestIsRefusedByWhoLostThePartition) {
   const std::vector<Sent> replies = node.ports.take<PassOnReply>();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
-}
-
-TEST(Moves, AReadModifyWriteThatIsWritingGoesOnWithItsDot) {
-  Node node;
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  node.answer_look(node.ports.take<Look>().at(0), {State{}});
-  const std::vector<Sent> before = node.ports.take<LookedWrite>();
-  ASSERT_EQ(before.size(), 2U);
-  node.reown({2, 1, 4}, kMoved);
-  const std::vector<Sent> writes = node.ports.take<LookedWrite>();
-  ASSERT_EQ(targets(writes), (std::vector<NodeId>{2, 4}));
-  EXPECT_EQ(writes[0].as<LookedWrite>()->dot, before[0].as<LookedWrite>()->dot);
-  EXPECT_EQ(writes[0].as<LookedWrite>()->epoch, kMoved);
-  EXPECT_TRUE(node.ports.take<Look>().empty()) << "it is not computed again";
-  node.ack_looked(before[0]);
-  EXPECT_FALSE(node.replied(token)) << "said under the step before";
-  node.ack_looked(writes[0]);
-  ASSERT_TRUE(node.replied(token));
-  EXPECT_EQ(node.outcome(token).integer, 1);
-}
-
-// N=3, W=2: of the new owners two have to know of the write, as the next look may be at any two.
-TEST(Moves, ALookAtTheOldOwnersTellsTheNewToo) {
-  Node node;
-  node.move(move_to({1, 3, 4}), kMoved);
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  const std::vector<Sent> looks = node.ports.take<Look>();
-  ASSERT_EQ(targets(looks), (std::vector<NodeId>{2, 3}));
-  node.answer_look(looks[0], {State{}});
-  EXPECT_TRUE(node.ports.stores.empty()) << "of the new owners this node alone is told";
-  node.answer_look(looks[1], {State{}});
-  const std::vector<Sent> writes = node.ports.take<LookedWrite>();
-  ASSERT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
-  node.ack_looked(writes[0]);
-  EXPECT_FALSE(node.replied(token)) << "W of the new owners too";
-  node.ack_looked(writes[2]);
-  EXPECT_TRUE(node.replied(token));
-}
-
-// Nodes 2 and 3 have acknowledged a 7 for the old owners, 3 and 5 for the new; 1 and 4 missed it.
-// Node 4 is whole, node 5 is still arriving.
-TEST(Moves, ANewOwnerDoesNotStandInForAnOldOneInALook) {
-  Node node;
-  node.move(move_to({4, 3, 5}), kMoved);
-  node.shard().set_alive(5, true, node.now);
-  node.shard().set_alive(3, false, node.now);
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  const std::vector<Sent> looks = node.ports.take<Look>();
-  ASSERT_EQ(targets(looks), (std::vector<NodeId>{2, 4, 5}));
-  node.answer_look(looks[1], {State{}});
-  node.answer_look(looks[2], {State{}}, FetchStatus::kFilling);
-  EXPECT_TRUE(node.ports.stores.empty()) << "of the old owners this node alone was seen";
-  node.answer_look(looks[0], {register_state({stamp_ms_from(node.now, -5), 9}, "7")});
-  for (const Sent& write : node.ports.take<LookedWrite>()) {
-    node.ack_looked(write);
-  }
-  ASSERT_TRUE(node.replied(token));
-  EXPECT_EQ(node.outcome(token).integer, 8);
-}
-
-TEST(Moves, ALookTellsAnotherNewOwnerInPlaceOfASilentOne) {
-  Node node;
-  node.move(move_to({1, 4, 5}), kMoved);
-  node.shard().set_alive(5, true, node.now);
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  const std::vector<Sent> looks = node.ports.take<Look>();
-  ASSERT_EQ(targets(looks), (std::vector<NodeId>{2, 4}));
-  node.answer_look(looks[0], {State{}});
-  node.pass_ms(SilentPeers::kPatienceUs / 1000 + Shard::kTickMs);
-  const std::vector<Sent> more = node.ports.take<Look>();
-  ASSERT_EQ(targets(more), (std::vector<NodeId>{3, 5}));
-  node.answer_look(sent_to(more, 5), {State{}});
-  EXPECT_FALSE(node.ports.take<LookedWrite>().empty());
-}
-
-TEST(Moves, AReadModifyWriteEndsWhereItsQuorumHasBecomeTooLarge) {
-  for (const bool is_written : {false, true}) {
-    Node node;
-    Operation increment = Node::modify(Modification::kIncrement, 1);
-    increment.quorum.w = 3;
-    const ClientToken token = node.submit(increment);
-    if (is_written) {
-      node.answer_look(node.ports.take<Look>().at(0), {State{}});
-    }
-    node.reown({1, 2}, kMoved);
-    ASSERT_TRUE(node.replied(token));
-    EXPECT_EQ(node.outcome(token).code,
-              is_written ? OutcomeCode::kNoQuorumWrite : OutcomeCode::kNoReplicas);
-    EXPECT_EQ(node.ports.held("k").never_written(), !is_written);
-  }
 }
 
 TEST(Moves, AReplicaRefusesOtherStepsThanItsOwn) {

@@ -38,13 +38,6 @@ class Node {
     return config;
   }
 
-  /// All read-modify-writes are passed on to the first owner, as those of contested keys are.
-  static ShardConfig without_loans() {
-    ShardConfig config = default_config();
-    config.borrows_keys = false;
-    return config;
-  }
-
   /// kPartition is between two lists from `epoch` on.
   void move(const Move& move, Epoch epoch) {
     moves_ = {move};
@@ -84,7 +77,7 @@ class Node {
   void install(CopyState fresh_copies, Stamp flush_stamp = 0) {
     auto document = std::make_shared<ClusterDocument>();
     document->epoch = ++epoch_;
-    document->replicas = 3;
+    document->replicas = static_cast<uint32_t>(std::max<size_t>(3, others_.size()));
     document->flush_stamp = flush_stamp;
     document->moves = moves_;
     document->keyspaces = keyspaces_;
@@ -92,7 +85,7 @@ class Node {
     const auto layers = static_cast<uint32_t>(1 + layers_.size());
     document->epochs.assign(size_t{kPartitions} * layers, kEpoch);
     document->epochs[kPartition] = owners_epoch_;
-    for (NodeId node = 1; node <= 4; ++node) {
+    for (NodeId node = 1; node <= std::max<size_t>(4, others_.size()); ++node) {
       Member member;
       member.id = node;
       member.name = std::to_string(node);
@@ -106,8 +99,9 @@ class Node {
       list.resize(copies);
       flat.insert(flat.end(), list.begin(), list.end());
     }
-    document->ring =
-        Ring::make(kPartitions * layers, 3, static_cast<uint32_t>(copies), flat, layers).value();
+    document->ring = Ring::make(kPartitions * layers, document->replicas,
+                                static_cast<uint32_t>(copies), flat, layers)
+                         .value();
     shard_.set_cluster(std::move(document), fresh_copies, now);
     if (tells_rounds) {
       tell_rounds();
@@ -155,7 +149,12 @@ class Node {
   /// Returns the token under which it will be answered.
   ClientToken submit(const Operation& asked, ConnectionId connection = kNoConnection) {
     shard_.submit(++tokens_, asked, now, connection);
+    run_leaders();
     return tokens_;
+  }
+  void run_leaders() {
+    while (shard_.run_leaders(now)) {
+    }
   }
   void ack(const Sent& write, AckStatus status = AckStatus::kStored, const Dot& highest = {}) {
     const auto& replicate = std::get<Replicate>(write.message);
@@ -178,46 +177,9 @@ class Node {
     }
     shard_.receive(fetch.to, reply, now);
   }
-  /// The same for a LookedWrite.
-  void ack_looked(const Sent& write, AckStatus status = AckStatus::kStored,
-                  const Dot& highest = {}) {
-    const auto& looked = std::get<LookedWrite>(write.message);
-    shard_.receive(write.to, ReplicateAck{looked.id, status, looked.durability, highest}, now);
-  }
-  /// Answers a Look with what a replica that holds `states`, key by key, would.
-  void answer_look(const Sent& look, const std::vector<State>& states,
-                   FetchStatus status = FetchStatus::kOk) {
-    const auto& asked = std::get<Look>(look.message);
-    LookReply reply;
-    reply.id = asked.id;
-    reply.status = status;
-    reply.is_told = true;
-    std::vector<LookReply::Held> held;
-    std::vector<std::string> records;
-    records.reserve(states.size());
-    for (size_t i = 0; i < states.size(); ++i) {
-      LookReply::Held& one = held.emplace_back();
-      one.is_same = digest(states[i]) == asked.keys[i].digest;
-      if (!one.is_same && !states[i].never_written()) {
-        one.record = records.emplace_back(ports.records.add(states[i]));
-      }
-    }
-    reply.held = held;
-    shard_.receive(look.to, reply, now);
-  }
-  /// Says that a higher dot is known there.
-  void refuse_look(const Sent& look, const Dot& higher) {
-    LookReply reply;
-    reply.id = std::get<Look>(look.message).id;
-    reply.higher = higher;
-    shard_.receive(look.to, reply, now);
-  }
-  State state_in(const Sent& write, size_t key = 0) {
+  State state_in(const Sent& write) {
     State state;
-    const auto* looked = write.as<LookedWrite>();
-    const std::string_view record =
-        looked != nullptr ? looked->entries[key].record : std::get<Replicate>(write.message).record;
-    EXPECT_TRUE(ports.records.read(record, &state));
+    EXPECT_TRUE(ports.records.read(std::get<Replicate>(write.message).record, &state));
     return state;
   }
   /// Lets time pass, ticking as a driver would.
@@ -226,6 +188,7 @@ class Node {
       now.mono_us += Shard::kTickMs * 1000;
       now.cluster_ms += Shard::kTickMs;
       shard_.tick(now);
+      run_leaders();
     }
   }
   bool replied(ClientToken token) const { return ports.replied(token); }
@@ -250,6 +213,12 @@ class Node {
   Shard shard_;
   ClientToken tokens_ = 0;
   uint64_t epoch_ = 0;
+};
+
+/// Three of six replicas are up. No W is a majority then, so a SET never involves a leader.
+class MinorityNode : public Node {
+ public:
+  MinorityNode() : Node({1, 2, 3, 4, 5, 6}) { shard().set_alive(4, false, now); }
 };
 
 /// A state as `actor` would make it with one SET, far enough from the clock to tell apart.

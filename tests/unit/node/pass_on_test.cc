@@ -20,6 +20,7 @@ TEST(PassOn, ANodeWithoutACopyAsksAnOwner) {
   EXPECT_EQ(text(passed[0].as<PassOn>()->operation->value), "v");
   EXPECT_TRUE(node.ports.stores.empty());
   Outcome outcome;
+  outcome.applied = true;
   outcome.integer = 7;
   answer_pass_on(node, passed[0], PassOnStatus::kDone, &outcome);
   ASSERT_TRUE(node.replied(token));
@@ -39,94 +40,20 @@ TEST(PassOn, ARefusalMovesItToTheNext) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoReplicas);
 }
 
-TEST(PassOn, AModifyRunsAtTheFirstHealthyPrimary) {
-  Node node({2, 1, 3}, Node::without_loans());
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  std::vector<Sent> passed = node.ports.take<PassOn>();
-  ASSERT_EQ(passed.size(), 1U);
-  EXPECT_EQ(passed[0].to, 2U);
-  answer_pass_on(node, passed[0], PassOnStatus::kRefused, nullptr);  // it is filling
-  EXPECT_TRUE(node.ports.take<PassOn>().empty());
-  EXPECT_EQ(node.ports.take<Look>().size(), 1U) << "this node is the next in the list";
-  EXPECT_FALSE(node.replied(token));
-  node.shard().set_alive(2, false, node.now);
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  EXPECT_TRUE(node.ports.take<PassOn>().empty());
-}
-
-TEST(QueuedRequest, KeepsItsOwnerFromBeingTakenForSilent) {
-  Node node({2, 3, 4});
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  const Sent passed = node.ports.take<PassOn>().at(0);
-  for (int i = 0; i < 5; ++i) {
-    answer_pass_on(node, passed, PassOnStatus::kQueued, nullptr);
-    node.pass_ms(30);
-  }
-  EXPECT_FALSE(node.replied(token));
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  EXPECT_EQ(node.ports.take<PassOn>().at(0).to, 2U);
-}
-
-TEST(QueuedRequest, IsToldOfUntilItsBatchIsStuck) {
-  Node node;
-  const Operation increment = Node::modify(Modification::kIncrement, 1);
-  node.shard().receive(4, PassOn{7, kEpoch, &increment}, node.now);
-  node.pass_ms(40);
-  EXPECT_EQ(node.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kQueued);
-  node.pass_ms(200);
-  node.ports.take<PassOnReply>();
-  node.pass_ms(100);
-  EXPECT_TRUE(node.ports.take<PassOnReply>().empty());
-}
-
 // Its client may write next, and that has to be the later write.
 TEST(PassOn, AWriteIsStampedAboveTheOneThatAnotherNodeToldOf) {
-  Node node({2, 1, 3}, Node::without_loans());
-  node.submit(Node::modify(Modification::kIncrement, 1));
+  Node node;
+  node.shard().set_storage(StorageTrouble::kReadOnly);
+  node.submit(Node::set("forwarded"));
+  node.shard().set_storage(StorageTrouble::kNone);
   Outcome outcome;
+  outcome.applied = true;
   outcome.dot = {stamp_at_ms(node.now.cluster_ms + 5000), 77};
   answer_pass_on(node, node.ports.take<PassOn>().at(0), PassOnStatus::kDone, &outcome);
   const ClientToken token = node.submit(Node::set("v"));
   node.ack(node.ports.take<Replicate>().at(0));
   ASSERT_TRUE(node.replied(token));
   EXPECT_GT(node.outcome(token).dot.stamp, outcome.dot.stamp);
-}
-
-// A cluster is upgraded node by node: until the last one, nobody can tell the old of dots.
-TEST(PassOn, AModifyIsLeftToAnOwnerOfTheVersionBefore) {
-  Node node({1, 2, 3});
-  node.shard().set_skills(3, {.looks = false});
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  const std::vector<Sent> passed = node.ports.take<PassOn>();
-  ASSERT_EQ(passed.size(), 1U);
-  EXPECT_EQ(passed[0].to, 3U);
-  const Operation operation = Node::modify(Modification::kIncrement, 1);
-  node.shard().receive(3, PassOn{99, kEpoch, &operation}, node.now);
-  EXPECT_EQ(node.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kRefused);
-  node.shard().set_alive(3, false, node.now);
-  node.submit(Node::modify(Modification::kIncrement, 1));
-  EXPECT_EQ(node.ports.take<Look>().size(), 1U) << "those that are left know looks";
-}
-
-// One that comes back is up for some nodes a moment before it is for others.
-TEST(PassOn, AModifyThatAllLeaveToAnOwnerOfTheVersionBeforeReachesIt) {
-  Node node({2, 3, 4});
-  node.shard().set_skills(2, {.looks = false});
-  node.shard().set_alive(2, false, node.now);
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 1));
-  for (const NodeId other : {NodeId{3}, NodeId{4}}) {
-    const std::vector<Sent> passed = node.ports.take<PassOn>();
-    ASSERT_EQ(passed.size(), 1U);
-    EXPECT_EQ(passed[0].to, other);
-    answer_pass_on(node, passed[0], PassOnStatus::kRefused, nullptr);
-  }
-  EXPECT_FALSE(node.replied(token));
-  node.shard().set_alive(2, true, node.now);
-  node.now.mono_us += 20'000;
-  node.shard().tick(node.now);
-  const std::vector<Sent> passed = node.ports.take<PassOn>();
-  ASSERT_EQ(passed.size(), 1U);
-  EXPECT_EQ(passed[0].to, 2U);
 }
 
 TEST(PassOn, ANodeThatYieldsCoordinatesOnlyWhatNobodyElseCan) {
@@ -158,14 +85,31 @@ TEST(PassOn, IsGivenBackByAnOwnerThatSeesTooFew) {
   node.shard().set_alive(2, false, node.now);
   node.shard().set_alive(3, false, node.now);
   for (const bool modifies : {false, true}) {
-    const Operation operation =
-        modifies ? Node::modify(Modification::kIncrement, 1) : Node::set("v");
+    const Operation operation = modifies ? Node::modify(Modification::kDelete) : Node::set("v");
     node.shard().receive(4, PassOn{99, kEpoch, &operation}, node.now);
     const std::vector<Sent> replies = node.ports.take<PassOnReply>();
     ASSERT_EQ(replies.size(), 1U);
     EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
   }
   EXPECT_TRUE(node.ports.stores.empty());
+}
+
+// Pipelined SETs are forwarded together only if W is below a majority.
+TEST(PassOn, RefusedSetIsNotRetriedAfterItsSuccessorRan) {
+  Node node({2, 3, 4});
+  Operation set = Node::set("v");
+  set.quorum.w = 1;
+  const ClientToken first = node.submit(set, 1);
+  node.submit(set, 1);
+  const std::vector<Sent> passed = node.ports.take<PassOn>();
+  ASSERT_EQ(passed.size(), 2U);
+  Outcome outcome;
+  outcome.applied = true;
+  answer_pass_on(node, passed[0], PassOnStatus::kRefused, nullptr);
+  answer_pass_on(node, passed[1], PassOnStatus::kDone, &outcome);
+  node.shard().wake_clients(node.now);
+  EXPECT_TRUE(node.ports.take<PassOn>().empty());
+  EXPECT_NE(node.outcome(first).code, OutcomeCode::kOk);
 }
 
 TEST(PassOn, IsNeverPassedOnAgain) {
@@ -193,7 +137,7 @@ TEST(PassOn, AnOwnerRunsItAndAnswersThePasser) {
 
 TEST(PassOn, AWriteWhoseCoordinatorGoesDownIsUnknownAReadMoves) {
   Node node({2, 3, 4});
-  const ClientToken write = node.submit(Node::set("v"));
+  const ClientToken write = node.submit(Node::operation(OpKind::kPut, "v"));
   const ClientToken read = node.submit(Node::read());
   node.ports.take<PassOn>();
   node.shard().set_alive(2, false, node.now);
@@ -209,7 +153,7 @@ class SilentPeer : public ::testing::Test {
  protected:
   static constexpr uint64_t kPatienceMs = SilentPeers::kPatienceUs / 1000;
 
-  SilentPeer() { first_ = pass(Node::set("v")); }
+  SilentPeer() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
 
   /// Whom the request went to.
   Sent pass(const Operation& operation) {
@@ -249,11 +193,6 @@ TEST_F(SilentPeer, IsAskedAgainAfterAWhile) {
   EXPECT_EQ(pass(Node::set("x")).to, 2U);
 }
 
-TEST_F(SilentPeer, RunsNoReadModifyWritesEither) {
-  node_.pass_ms(kPatienceMs + 2 * Shard::kTickMs);
-  EXPECT_EQ(pass(Node::modify(Modification::kIncrement, 1)).to, 3U);
-}
-
 TEST_F(SilentPeer, KeepsAWriteAndLosesAReadToTheNext) {
   const ClientToken write = token_;
   EXPECT_EQ(pass(Node::read()).to, 2U);
@@ -262,6 +201,7 @@ TEST_F(SilentPeer, KeepsAWriteAndLosesAReadToTheNext) {
   ASSERT_EQ(moved.size(), 1U) << "the write may be under way there";
   EXPECT_EQ(moved[0].to, 3U);
   Outcome outcome;
+  outcome.applied = true;
   outcome.integer = 7;
   answer_pass_on(node_, moved[0], PassOnStatus::kDone, &outcome);
   ASSERT_TRUE(node_.replied(token_));
@@ -282,6 +222,7 @@ TEST_F(SilentPeer, AnswersAReadThatHasMovedOn) {
   answer_pass_on(node_, read, PassOnStatus::kRefused, nullptr);
   EXPECT_FALSE(node_.replied(token_)) << "the next one may know better";
   Outcome outcome;
+  outcome.applied = true;
   outcome.integer = 7;
   answer_pass_on(node_, read, PassOnStatus::kDone, &outcome);
   ASSERT_TRUE(node_.replied(token_));

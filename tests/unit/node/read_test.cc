@@ -116,7 +116,7 @@ TEST(Read, RepairsWhoMissedADelete) {
 }
 
 TEST(Read, RepairsExpiriesAlsoWhereTheyArePast) {
-  for (const int64_t expires_ms : {5000, -1}) {
+  for (const int64_t expires_ms : {5000, -5000}) {
     Node node;
     const State old = some_state(node);
     State expiring = old;
@@ -355,84 +355,6 @@ TEST(Explain, AnswersAtItsDeadlineWithWhoAnswered) {
   EXPECT_TRUE(node.outcome(token).replicas[0].answered);
   EXPECT_FALSE(node.outcome(token).replicas[1].answered);
   EXPECT_TRUE(node.outcome(token).replicas[1].up);
-}
-
-/// The key expires in this millisecond.
-class JustExpired : public ::testing::Test {
- protected:
-  JustExpired() {
-    state_.siblings.front().expire_at_ms = end_ms_;
-    node_.ports.hold("k", state_);
-  }
-
-  /// Of node 3, whose clock is behind.
-  bool takes_look_from_before() {
-    const LookedKey looked{Node::key("k"), 0};
-    node_.shard().receive(3, Look{6, kEpoch, {stamp_at_ms(end_ms_ - 1), 78}, {&looked, 1}},
-                          node_.now);
-    return node_.ports.take<LookReply>().at(0).as<LookReply>()->higher.is_zero();
-  }
-  FetchStatus read_by_another() {
-    node_.shard().receive(
-        2, Fetch{.id = 5, .epoch = kEpoch, .key = Node::key("k"), .ended_ms = end_ms_}, node_.now);
-    return node_.ports.take<FetchReply>().at(0).as<FetchReply>()->status;
-  }
-  uint64_t told_end() { return node_.ports.take<Fetch>().at(0).as<Fetch>()->ended_ms; }
-
-  Node node_;
-  State state_ = some_state(node_);
-  const uint64_t end_ms_ = node_.now.cluster_ms;
-};
-
-TEST_F(JustExpired, AReaderTellsItsOwnCopyAndThoseItAsks) {
-  node_.submit(Node::read());
-  EXPECT_EQ(told_end(), end_ms_);
-  EXPECT_FALSE(takes_look_from_before());
-}
-
-TEST_F(JustExpired, AnEndThatComesDuringTheReadIsToldToo) {
-  node_.now.cluster_ms -= 1;
-  const ClientToken token = node_.submit(Node::read());
-  node_.now.cluster_ms += 1;
-  node_.answer(node_.ports.take<Fetch>().at(0), state_);
-  EXPECT_TRUE(node_.replied(token));
-  EXPECT_EQ(told_end(), end_ms_);
-  EXPECT_FALSE(takes_look_from_before());
-}
-
-TEST_F(JustExpired, ACopyThatWasToldTakesNoLookFromBefore) {
-  EXPECT_EQ(read_by_another(), FetchStatus::kOk);
-  EXPECT_FALSE(takes_look_from_before());
-}
-
-TEST_F(JustExpired, AWriteOnItsWayIsWaitedFor) {
-  ASSERT_TRUE(takes_look_from_before());
-  EXPECT_EQ(read_by_another(), FetchStatus::kBehind);
-  node_.submit(Node::read());
-  EXPECT_EQ(node_.ports.take<Fetch>().at(0).to, 3U);
-  node_.now.mono_us += ToldStamps::kPatienceUs;
-  EXPECT_EQ(read_by_another(), FetchStatus::kOk);
-}
-
-TEST_F(JustExpired, ByTheClockOfTheNodeThatPassedTheReadOn) {
-  node_.now.cluster_ms -= 1;
-  Operation read = Node::read();
-  read.expire_at_ms = end_ms_;
-  node_.shard().receive(4, PassOn{9, kEpoch, &read}, node_.now);
-  EXPECT_EQ(told_end(), end_ms_);
-}
-
-TEST_F(JustExpired, NothingIsToldBeforeOrLongAfterOrToOlderVersions) {
-  for (const uint64_t now_ms : {end_ms_ - 1, end_ms_ + 20}) {
-    node_.now.cluster_ms = now_ms;
-    node_.submit(Node::read());
-    EXPECT_EQ(told_end(), 0U);
-  }
-  node_.now.cluster_ms = end_ms_;
-  node_.shard().set_skills(2, {.proposals = false});
-  node_.shard().set_skills(3, {.proposals = false});
-  node_.submit(Node::read());
-  EXPECT_EQ(told_end(), 0U);
 }
 
 }  // namespace

@@ -61,9 +61,9 @@ void RecordingPorts::load(const KeyRef& key, StoreToken token) {
 
 StoreStatus RecordingPorts::store(const KeyRef& key, std::string_view record, Durability durability,
                                   StoreToken token) {
-  if (key.hint_for == kProposals) {
-    proposal_stores.push_back({key, std::string(record), durability, token});
-    return proposal_status;
+  if (key.hint_for == kLogRecords) {
+    log_stores.push_back({key, std::string(record), durability, token});
+    return StoreStatus::kDone;
   }
   if (store_status != StoreStatus::kFailed) {
     stores.push_back({keep(key), std::string(record), durability, token});
@@ -145,32 +145,13 @@ Message RecordingPorts::keep(const Message& message) {
   } else if (auto* range = std::get_if<FetchRange>(&kept)) {
     range->after_key = keep(range->after_key);
   } else if (auto* range_reply = std::get_if<FetchRangeReply>(&kept)) {
-    range_reply->ceilings =
-        ceilings_.emplace_back(range_reply->ceilings.begin(), range_reply->ceilings.end());
     std::vector<RangeEntry>& entries = entries_.emplace_back();
     for (const RangeEntry& entry : range_reply->entries) {
       entries.push_back({keep(entry.key), keep(entry.record)});
     }
     range_reply->entries = entries;
-  } else if (auto* look = std::get_if<Look>(&kept)) {
-    std::vector<LookedKey>& keys = looked_.emplace_back();
-    for (const LookedKey& one : look->keys) {
-      keys.push_back({keep(one.key), one.digest});
-    }
-    look->keys = keys;
-  } else if (auto* look_reply = std::get_if<LookReply>(&kept)) {
-    std::vector<LookReply::Held>& held = held_.emplace_back();
-    for (const LookReply::Held& one : look_reply->held) {
-      held.push_back({one.is_same, keep(one.record)});
-    }
-    look_reply->held = held;
-  } else if (auto* write = std::get_if<LookedWrite>(&kept)) {
-    writes_.emplace_back().keep(0, *write);
-    *write = writes_.back().message();
-  } else if (auto* proposal = std::get_if<Proposal>(&kept)) {
-    writes_.emplace_back().keep(0, *proposal);
-    static_cast<LookedWrite&>(*proposal) = writes_.back().message();
-    proposal->voters = voters_.emplace_back(proposal->voters.begin(), proposal->voters.end());
+  } else if (auto* leader = std::get_if<LeaderMessage>(&kept)) {
+    leader->body = &leader_bodies_.emplace_back(*leader->body);
   } else if (auto* tree_fetch = std::get_if<TreeFetch>(&kept)) {
     nodes_.emplace_back(tree_fetch->nodes.begin(), tree_fetch->nodes.end());
     tree_fetch->nodes = nodes_.back();

@@ -9,7 +9,6 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/ports/ports.h"
-#include "replication/replica/kept_write.h"
 
 namespace kindred::node_test {
 
@@ -82,6 +81,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   /// "join" puts a '+' between the values; there is no other.
   bool resolve(std::string_view resolver, const KeyRef& key,
                std::span<const std::string_view> values, std::string* resolved) override;
+  std::unique_ptr<Procedure> make_procedure(const Operation&) override { return nullptr; }
   uint64_t random() override { return next_random_++; }
 
   /// What a load of `key` shows; a hint's is name_of() it.
@@ -107,15 +107,14 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
 
   LoadStatus load_status = LoadStatus::kLoaded;  // kPending: load() is recorded
   StoreStatus store_status = StoreStatus::kDone;
-  StoreStatus proposal_status = StoreStatus::kDone;
   bool shows_unstored = false;
   std::set<std::string> damaged;  // keys whose record can't be read until they are quarantined
   std::map<MessageId, uint64_t> moved;  // when parts of what has this id last moved
   size_t room_bytes = SIZE_MAX;
   std::vector<Aside> asides;
   std::vector<Loading> loads;
-  std::vector<Stored> stores;           // but for proposals
-  std::vector<Stored> proposal_stores;  // also those that failed
+  std::vector<Stored> stores;  // without log records
+  std::vector<Stored> log_stores;
   std::vector<RangeRead> range_reads;
   std::vector<MessageId> woken;
   std::vector<std::string> quarantined;
@@ -131,18 +130,14 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
 
   std::map<std::string, std::string, std::less<>> engine_;
   std::deque<std::string> bytes_;
-  std::deque<std::vector<ToldCeiling>> ceilings_;
   std::deque<Operation> operations_;
   std::deque<Outcome> outcomes_;
   std::deque<std::vector<RangeEntry>> entries_;
-  std::deque<KeptWrite> writes_;
-  std::deque<std::vector<NodeId>> voters_;
   std::deque<std::vector<uint32_t>> nodes_;
   std::deque<std::vector<uint64_t>> hashes_;
   std::deque<std::vector<StateDigest>> digests_;
   std::deque<std::vector<ReapItem>> items_;
-  std::deque<std::vector<LookedKey>> looked_;
-  std::deque<std::vector<LookReply::Held>> held_;
+  std::deque<LeaderMessageBody> leader_bodies_;
   std::vector<Sent> sent_;
   std::map<ClientToken, Outcome> replies_;
   std::map<ClientToken, ScanPage> pages_;

@@ -188,13 +188,14 @@ TEST_F(Sloppy, AWriteThatFailsForTimeIsHintedToo) {
 }
 
 TEST_F(Sloppy, AReStampHintsAgain) {
+  node_.shard().set_alive(2, false, node_.now);
   node_.shard().set_alive(3, false, node_.now);
   const ClientToken token = node_.submit(Node::set("v"));
   const auto first = node_.ports.take<Replicate>();
   node_.ack(hint_to(first, 4), AckStatus::kStored, Dot{stamp_ms_from(node_.now, 5000), 99});
   EXPECT_FALSE(node_.replied(token));
   const auto second = node_.ports.take<Replicate>();
-  ASSERT_EQ(second.size(), 2U);
+  ASSERT_EQ(second.size(), first.size());
   node_.ack(hint_to(second, 4));
   EXPECT_TRUE(node_.replied(token));
   EXPECT_GT(node_.outcome(token).dot.stamp, stamp_ms_from(node_.now, 5000));

@@ -41,7 +41,7 @@ TEST(StorageTrouble, WritesGoToOthersAndReadsAreAnswered) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   node.shard().set_storage(StorageTrouble::kReadOnly);
-  for (const Operation& write : {Node::set("w"), Node::modify(Modification::kIncrement, 1)}) {
+  for (const Operation& write : {Node::set("w"), Node::operation(OpKind::kPut, "w")}) {
     const ClientToken token = node.submit(write);
     for (const NodeId expected : {NodeId{2}, NodeId{3}}) {
       const std::vector<Sent> passed = node.ports.take<PassOn>();

@@ -9,9 +9,9 @@ namespace {
 
 using namespace node_test;
 
-constexpr Epoch kMoved = 2;
+constexpr Epoch kTransferEpoch = 2;
 
-ReplicateAck replicate(Node& node, const State& state, Epoch epoch) {
+ReplicateAck replicate_during_transfer(Node& node, const State& state, Epoch epoch) {
   const std::string record = node.ports.records.add(state);
   node.shard().receive(
       2, Replicate{55, epoch, {}, Node::key("k"), record, Durability::kLogged, false}, node.now);
@@ -21,13 +21,13 @@ ReplicateAck replicate(Node& node, const State& state, Epoch epoch) {
 // Node 1 arrives among the owners of a partition that it had nothing of.
 class Arrival : public ::testing::Test {
  protected:
-  Arrival() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kMoved); }
+  Arrival() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kTransferEpoch); }
 
   void fill_from(NodeId source, FetchStatus status = FetchStatus::kOk) {
     const std::vector<Sent> asked = range_requests(node);
     ASSERT_EQ(asked.size(), 1U);
     EXPECT_EQ(asked[0].to, source);
-    EXPECT_EQ(asked[0].as<FetchRange>()->epoch, kMoved);
+    EXPECT_EQ(asked[0].as<FetchRange>()->epoch, kTransferEpoch);
     answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, true, status);
   }
 
@@ -36,8 +36,9 @@ class Arrival : public ::testing::Test {
 
 TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
   EXPECT_EQ(node.copy_state(), CopyState::kArriving);
-  EXPECT_EQ(replicate(node, some_state(node), kMoved).status, AckStatus::kStored);
-  node.shard().receive(2, Fetch{8, kMoved, Node::key("k"), true}, node.now);
+  EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
+            AckStatus::kStored);
+  node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
   EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kFilling);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
@@ -47,19 +48,20 @@ TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
 TEST(ArrivalUntold, TakesNothingInAndAsksForPatience) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
-  node.move(move_to({1, 3, 4}), kMoved);
-  EXPECT_EQ(replicate(node, some_state(node), kMoved).status, AckStatus::kBehind);
+  node.move(move_to({1, 3, 4}), kTransferEpoch);
+  EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
+            AckStatus::kBehind);
   // A round that it hears of is not one that it fell behind: it has nothing yet.
   const std::string record = node.ports.records.add(some_state(node));
   const Rounds rounds{stamp_at_ms(node.now.cluster_ms), 0};
   node.shard().receive(
-      2, Replicate{56, kMoved, rounds, Node::key("k"), record, Durability::kLogged, false},
+      2, Replicate{56, kTransferEpoch, rounds, Node::key("k"), record, Durability::kLogged, false},
       node.now);
   EXPECT_EQ(node.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kBehind);
   EXPECT_EQ(node.copy_state(), CopyState::kArriving);
   FetchRange range;
   range.id = 10;
-  range.epoch = kMoved;
+  range.epoch = kTransferEpoch;
   range.partition = kPartition;
   node.shard().receive(3, range, node.now);
   ASSERT_EQ(node.ports.range_reads.size(), 1U);
@@ -69,14 +71,15 @@ TEST(ArrivalUntold, TakesNothingInAndAsksForPatience) {
   EXPECT_EQ(told[0].as<FetchRangeReply>()->status, FetchStatus::kFilling);
   EXPECT_TRUE(told[0].as<FetchRangeReply>()->done);
   node.tell_rounds();
-  EXPECT_EQ(replicate(node, some_state(node), kMoved).status, AckStatus::kStored);
+  EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
+            AckStatus::kStored);
 }
 
 // What it came back with may have been reaped since, though its tree has been begun anew.
 TEST(ArrivalUntold, IsEmptiedWhereAFlushLeftItsTreeInDoubt) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
-  node.move(move_to({1, 3, 4}), kMoved);
+  node.move(move_to({1, 3, 4}), kTransferEpoch);
   node.ports.take<RoundCall>();
   ASSERT_TRUE(node.shard().count_existing(Node::key("k"), some_state(node), node.now));
   node.install(CopyState::kWhole, stamp_ms_from(node.now, -100));
@@ -110,7 +113,7 @@ TEST_F(Arrival, IsWholeAfterMergingFromEnoughOldOwners) {
   EXPECT_EQ(node.ports.held("k"), some_state(node));
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<PassOn>().size(), 1U) << "whole, but the old owners serve";
-  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kMoved + 1);
+  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U);
 }
@@ -126,7 +129,8 @@ TEST_F(Arrival, IsNotWholeByWhatAWriteIsStillToStore) {
   node.ports.store_status = StoreStatus::kPending;
   const std::string record = node.ports.records.add(state);
   node.shard().receive(
-      2, Replicate{55, kMoved, {}, Node::key("k"), record, Durability::kLogged, false}, node.now);
+      2, Replicate{55, kTransferEpoch, {}, Node::key("k"), record, Durability::kLogged, false},
+      node.now);
   ASSERT_EQ(node.ports.stores.size(), 1U);
   node.ports.shows_unstored = true;
   node.pass_ms(5);
@@ -180,11 +184,11 @@ TEST_F(Arrival, AsksTheOthersBeforeOneThatGoesByAnotherStep) {
 TEST_F(Arrival, BeginsAgainUnderAnotherStep) {
   node.pass_ms(5);
   fill_from(2);
-  node.move(move_to({1, 2, 4}), kMoved + 1);
+  node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), CopyState::kArriving);
   node.pass_ms(5);
   const std::vector<Sent> asked = range_requests(node);
-  EXPECT_EQ(asked.back().as<FetchRange>()->epoch, kMoved + 1);
+  EXPECT_EQ(asked.back().as<FetchRange>()->epoch, kTransferEpoch + 1);
   answer_range(node, asked.back(), {}, true);
   EXPECT_EQ(node.copy_state(), CopyState::kArriving) << "what was merged before counts no more";
 }
@@ -194,7 +198,8 @@ TEST_F(Arrival, IsFillingOnceItLosesWhatItAcked) {
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
   EXPECT_NE(node.actor(), actor);
-  EXPECT_EQ(replicate(node, some_state(node), kMoved).status, AckStatus::kFilling);
+  EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
+            AckStatus::kFilling);
   // N-W+1 of the old list, which it takes the past from, and enough of the new, which it acked for.
   node.pass_ms(5);
   for (NodeId source : {2, 3, 4}) {
@@ -205,7 +210,7 @@ TEST_F(Arrival, IsFillingOnceItLosesWhatItAcked) {
 }
 
 TEST_F(Arrival, IsFillingWhereTheDocumentComesOnBeforeItIsWhole) {
-  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kMoved + 1);
+  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
 }
 
@@ -215,8 +220,8 @@ TEST_F(Arrival, CountsNoStoreOfAFillThatWasGivenUp) {
   fill_from(2);
   ASSERT_EQ(node.ports.stores.size(), 1U);
   node.ports.store_status = StoreStatus::kDone;
-  node.reown({2, 3, 4}, kMoved + 1);
-  node.move(move_to({1, 3, 4}), kMoved + 2);
+  node.reown({2, 3, 4}, kTransferEpoch + 1);
+  node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
   node.pass_ms(5);
   node.shard().stored(node.ports.stores[0].token, true, node.now);
   for (int source = 0; source < 2; ++source) {
@@ -228,10 +233,10 @@ TEST_F(Arrival, CountsNoStoreOfAFillThatWasGivenUp) {
 }
 
 TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
-  node.reown({2, 3, 4}, kMoved + 1);
+  node.reown({2, 3, 4}, kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
   const ActorId actor = node.actor();
-  node.move(move_to({1, 3, 4}), kMoved + 2);
+  node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
   EXPECT_EQ(node.copy_state(), CopyState::kArriving);
   EXPECT_NE(node.actor(), actor) << "it may lack what the other one had met";
 }
@@ -263,7 +268,7 @@ TEST(Filling, TakesSoManyPartitionsAtATime) {
 TEST(Arriving, ACopyThatWasWholeOnceArrivesAnew) {
   Node node;
   const ActorId actor = node.actor();
-  node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kMoved + 5);
+  node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kTransferEpoch + 5);
   EXPECT_EQ(node.copy_state(), CopyState::kArriving);
   EXPECT_NE(node.actor(), actor);
 }
@@ -272,7 +277,7 @@ TEST(Arriving, ACopyThatWasWholeOnceArrivesAnew) {
 TEST(Staying, ACopyCatchesUpWhereItsListGetsShorterAndServesMeanwhile) {
   Node node;
   const ActorId actor = node.actor();
-  node.move(move_to({1, 2}), kMoved);
+  node.move(move_to({1, 2}), kTransferEpoch);
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
   ASSERT_EQ(node.shard().transfers().size(), 1U);
   EXPECT_EQ(node.shard().transfers()[0].state, CopyState::kArriving);
@@ -288,7 +293,7 @@ TEST(Staying, ACopyCatchesUpWhereItsListGetsShorterAndServesMeanwhile) {
   EXPECT_TRUE(node.shard().transfers().empty());
   EXPECT_EQ(node.actor(), actor);
   EXPECT_EQ(node.ports.held("k"), some_state(node));
-  node.move(move_to({1, 2, 4}), kMoved + 1);
+  node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
   EXPECT_TRUE(node.shard().transfers().empty()) << "as long as before";
 }
 
@@ -297,7 +302,7 @@ class Departing : public ::testing::Test {
  protected:
   Departing() : held(some_state(node)) {
     node.ports.hold("k", held);
-    node.reown({2, 3, 4}, kMoved);
+    node.reown({2, 3, 4}, kTransferEpoch);
   }
 
   /// Answers the read of this node's own page, if one was asked for.
@@ -334,8 +339,8 @@ class Departing : public ::testing::Test {
 
 TEST_F(Departing, TakesPartInNothing) {
   EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
-  EXPECT_EQ(replicate(node, held, kMoved).status, AckStatus::kNotOwner);
-  node.shard().receive(2, Fetch{8, kMoved, Node::key("k"), true}, node.now);
+  EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
+  node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
   EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kNotOwner);
   node.submit(Node::set("w"));
   EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
@@ -399,7 +404,7 @@ TEST_F(Departing, AsksAgainWhoGoesByAnotherStepOrRefuses) {
 TEST_F(Departing, GoesToTheOwnersOfNow) {
   ASSERT_TRUE(give_page());
   const std::vector<Sent> before = fetches();
-  node.move(move_to({3, 4}), kMoved + 1);
+  node.move(move_to({3, 4}), kTransferEpoch + 1);
   for (const Sent& one : before) {
     node.answer(one, held);
   }
@@ -412,7 +417,7 @@ TEST_F(Departing, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   Node writer;
   const ClientToken token = writer.submit(Node::set("v"));
   writer.ports.take<Replicate>();
-  writer.reown({2, 3, 4}, kMoved);
+  writer.reown({2, 3, 4}, kTransferEpoch);
   const std::vector<Sent> writes = writer.ports.take<Replicate>();
   writer.pass_ms(5);
   writer.shard().range_read(writer.ports.range_reads.back().token, true, {}, true, writer.now);

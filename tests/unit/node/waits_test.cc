@@ -156,18 +156,6 @@ TEST_F(WaitsTest, ClientsWaitWhereRequestsMeet) {
   EXPECT_TRUE(third.ports.take<Await>().empty()) << "this node is the next";
 }
 
-TEST_F(WaitsTest, WhereNobodyKnowsHowToWaitTheClientAsksNowAndThen) {
-  Node fourth({2, 3, 4});
-  for (NodeId node = 2; node <= 4; ++node) {
-    fourth.shard().set_skills(node, {.waits = false});
-  }
-  fourth.shard().await(wait(kOwnClient), fourth.now);
-  EXPECT_EQ(fourth.ports.woken, Clients{});
-  fourth.shard().await(wait(kOwnClient, AwaitPart::kStill), fourth.now);
-  EXPECT_EQ(fourth.ports.woken, Clients{kOwnClient});
-  EXPECT_TRUE(fourth.ports.take<Await>().empty());
-}
-
 TEST_F(WaitsTest, TheNextOneIsWokenWhereTheFirstOneSaysNothing) {
   node_.shard().receive(2, wait(kOwnClient), node_.now);
   node_.shard().receive(3, wait(kOthersClient), node_.now);
@@ -180,8 +168,12 @@ TEST_F(WaitsTest, TheNextOneIsWokenWhereTheFirstOneSaysNothing) {
 }
 
 TEST_F(WaitsTest, WhoComesLaterTakesNothingThatOthersWaitFor) {
+  node_.reown({1}, kEpoch + 1);
   node_.ports.hold("k", members(1));
-  Operation pop = Node::operation(OpKind::kModify, "");
+  Operation pop = Node::operation(
+      OpKind::kModify,
+      encode_request(
+          {.what = ElementRequest::What::kRemove, .type = kTypeSortedSet, .arguments = {"0"}}));
   pop.modification = Modification::kElements;
   pop.flags = op_flag::kBehindOthers;
   node_.shard().receive(2, wait(kOthersClient), node_.now);
@@ -191,34 +183,37 @@ TEST_F(WaitsTest, WhoComesLaterTakesNothingThatOthersWaitFor) {
   EXPECT_FALSE(node_.ports.outcome(late).applied);
 
   node_.shard().receive(2, wait(kOthersClient, AwaitPart::kEnd), node_.now);
-  EXPECT_FALSE(node_.ports.replied(node_.submit(pop))) << "it looks at other copies now";
+  EXPECT_TRUE(node_.outcome(node_.submit(pop)).applied);
 }
 
 /// Two clients were woken, and the request of the one that came later is here.
 class WokenAtOnce : public WaitsTest {
  protected:
   void SetUp() override {
+    node_.reown({1}, kEpoch + 1);
     node_.ports.hold("k", members(2));
     node_.shard().receive(2, wait(kFirst), node_.now);
     node_.shard().await(wait(kSecond), node_.now);
     ASSERT_EQ(woken().size(), 2U);
-    pop(kSecond);
+    second_ = pop(kSecond);
     ASSERT_FALSE(has_begun());
   }
 
-  void pop(uint64_t turn) {
+  ClientToken pop(uint64_t turn) {
     Operation operation = Node::operation(OpKind::kModify, "");
     operation.modification = Modification::kElements;
     operation.set_turn(turn);
-    node_.submit(operation);
+    return node_.submit(operation);
   }
   bool has_begun() {
     node_.shard().wake_clients(node_.now);
-    return !node_.ports.take<Look>().empty();
+    node_.run_leaders();
+    return node_.replied(second_);
   }
 
   static constexpr MessageId kFirst = 1;
   static constexpr MessageId kSecond = 2;
+  ClientToken second_ = 0;
 };
 
 TEST_F(WokenAtOnce, TheLaterOneWaitsForTheRequestOfTheFirst) {

@@ -130,7 +130,7 @@ TEST(Write, NeedsAnEngineThatSyncsForDw) {
 }
 
 TEST(Write, ASetWhoseReplicaHeldAHigherDotIsStampedAgain) {
-  Node node;
+  MinorityNode node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> first = node.ports.take<Replicate>();
   const Dot ahead{stamp_ms_from(node.now, 400), 77};
@@ -153,7 +153,7 @@ TEST(Write, ASetWhoseReplicaHeldAHigherDotIsStampedAgain) {
 // A client may send several writes of a key without waiting, and another one's come between them.
 TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
   for (const bool is_second_answered : {true, false}) {
-    Node node;
+    MinorityNode node;
     const ClientToken first = node.submit(Node::set("a"));
     const std::vector<Sent> first_writes = node.ports.take<Replicate>();
     const ClientToken second = node.submit(Node::set("b"));
@@ -180,7 +180,7 @@ TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
 }
 
 TEST(Write, TheLastOfThreeStaysThoughItIsAnsweredFirst) {
-  Node node;
+  MinorityNode node;
   std::vector<Sent> writes;
   for (const char* value : {"a", "b", "c"}) {
     node.submit(Node::set(value));
@@ -200,7 +200,7 @@ TEST(Write, TheLastOfThreeStaysThoughItIsAnsweredFirst) {
 }
 
 TEST(Write, OneThatWasReplacedNeedsItsQuorumAllTheSame) {
-  Node node;
+  MinorityNode node;
   Operation set = Node::set("a");
   set.quorum.w = 3;
   const ClientToken first = node.submit(set);

@@ -31,12 +31,8 @@ void feed(FrameReader& reader, std::string_view bytes) {
   reader.commit(bytes.size());
 }
 
-/// As the version before the check sent it: with an epoch in its place.
-std::string without_header_check(std::string frame) {
-  constexpr uint64_t kEpoch = 77;
-  store_le(frame.data() + 32, kEpoch);
-  store_le(frame.data() + 8, hash64(std::string_view(frame).substr(16)));
-  return frame;
+void renew_header_check(std::string* frame) {
+  store_le(frame->data() + 32, hash64(frame->substr(16, 16)) | (uint64_t{1} << 63));
 }
 
 FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
@@ -51,7 +47,7 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
 
 TEST(FrameTest, GoldenBytes) {
   EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e44524544504fa0bdc9c4bc5f700102000007000000efcdab000000000082fd14aac7d3a9a6"
+            "4b494e4452454450a63d625a811c60a40202000007000000efcdab000000000045b8c6a10fdb09c2"
             "03000000000000007061796c6f6164");
 }
 
@@ -113,20 +109,19 @@ TEST(FrameTest, ADamagedHeaderIsRefusedBeforeAnythingFollows) {
   }
 }
 
-TEST(FrameTest, FramesOfTheVersionWithoutAHeaderCheckAreTaken) {
-  FrameReader reader;
-  feed(reader, without_header_check(frame_of("old", FrameKind::kData)));
-  Frame frame;
-  ASSERT_EQ(reader.next(&frame), FrameStatus::kFrame);
-  EXPECT_EQ(frame.payload, "old");
-  EXPECT_FALSE(frame.header.is_checked);
+TEST(FrameTest, AFrameOfVersionOneIsNotMistakenForDamage) {
+  const std::string frame = from_hex(
+      "4b494e44524544504fa0bdc9c4bc5f700102000007000000efcdab000000000082fd14aac7d3a9a6"
+      "03000000000000007061796c6f6164");
+  EXPECT_EQ(error_of(frame), FrameError::kBadVersion);
 }
 
 TEST(FrameTest, EachCheckHasItsReason) {
-  const std::string bytes = without_header_check(frame_of("x", FrameKind::kData));
+  const std::string bytes = frame_of("x", FrameKind::kData);
   const auto with = [&bytes](size_t at, char byte) {
     std::string changed = bytes;
     changed[at] = byte;
+    renew_header_check(&changed);
     return changed;
   };
   std::string damaged = frame_of("x", FrameKind::kData);
@@ -134,7 +129,7 @@ TEST(FrameTest, EachCheckHasItsReason) {
   EXPECT_EQ(error_of(damaged), FrameError::kBadHeader);
   EXPECT_EQ(error_of(bytes), FrameError::kNone);
   EXPECT_EQ(error_of(with(0, 'k')), FrameError::kBadMagic);
-  EXPECT_EQ(error_of(with(16, 2)), FrameError::kBadVersion);
+  EXPECT_EQ(error_of(with(16, kProtocolVersion + 1)), FrameError::kBadVersion);
   EXPECT_EQ(error_of(with(17, 12)), FrameError::kBadKind);
   EXPECT_EQ(error_of(with(17, 0)), FrameError::kBadKind);
   EXPECT_EQ(error_of(with(18, 1)), FrameError::kBadFlags);
@@ -185,8 +180,8 @@ TEST(FrameTest, WhoHasNoClusterYetTakesDataOfAnyAndOfNoneNot) {
 
 TEST(FrameTest, AnAnnouncedLengthTakesNoMemory) {
   std::string header = frame_of("");
-  header = without_header_check(header);
   header[23] = 0x3f;  // nearly a gigabyte
+  renew_header_check(&header);
   FrameReader reader;
   feed(reader, header);
   Frame frame;

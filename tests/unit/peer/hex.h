@@ -18,4 +18,12 @@ inline std::string hex(std::string_view bytes) {
   return text;
 }
 
+inline std::string from_hex(std::string_view text) {
+  std::string bytes;
+  for (size_t at = 0; at < text.size(); at += 2) {
+    bytes += static_cast<char>(std::stoi(std::string(text.substr(at, 2)), nullptr, 16));
+  }
+  return bytes;
+}
+
 }  // namespace kindred

@@ -12,24 +12,12 @@
 #include "protocol/record/record.h"
 #include "replication/causal/write.h"
 #include "tests/unit/peer/hex.h"
+#include "tests/unit/peer/message_frames.h"
 
 namespace kindred {
 namespace {
 
 constexpr uint32_t kPartitions = 256;
-
-Frame frame_of(std::string_view payload, uint32_t message_count) {
-  Frame frame;
-  frame.payload = payload;
-  frame.header.message_count = message_count;
-  return frame;
-}
-
-std::string bytes_of(const Message& message) {
-  std::string bytes(message_bytes_max(message), '\0');
-  bytes.resize(static_cast<size_t>(store_message(bytes.data(), message) - bytes.data()));
-  return bytes;
-}
 
 State some_state() {
   State state;
@@ -93,15 +81,16 @@ class MessageTest : public ::testing::Test {
     entries_.push_back({make_key("a", kPartitions), record_});
     entries_.push_back({make_key("", kPartitions), "damaged"});
     messages_.emplace_back(Replicate{1, 300, {500, 600}, key_, record_, Durability::kSynced, true});
-    messages_.emplace_back(ReplicateAck{2, AckStatus::kFilling, Durability::kLogged, {5, 6}});
-    messages_.emplace_back(Fetch{3, 7, key_, true, true, false, 1234});
-    messages_.emplace_back(FetchReply{4, {}, FetchStatus::kFilling, true, 0xd16e57, record_});
-    messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, 0xd16e57, {}});
+    messages_.emplace_back(
+        ReplicateAck{2, AckStatus::kFilling, Durability::kLogged, {5, 6}, 0, 9, true});
+    messages_.emplace_back(Fetch{3, 7, key_, true, true, false});
+    messages_.emplace_back(FetchReply{4, {}, FetchStatus::kFilling, true, true, 0xd16e57, record_});
+    messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, false, 0xd16e57, {}});
     messages_.emplace_back(PassOn{6, 8, &operation_, true});
     messages_.emplace_back(PassOnReply{7, PassOnStatus::kDone, &outcome_});
     messages_.emplace_back(PassOnReply{8, PassOnStatus::kRefused, nullptr});
     messages_.emplace_back(FetchRange{9, 9, 255, 16383, 10, "after", 11, 12, false, 0, 16380, 13});
-    messages_.emplace_back(FetchRangeReply{13, {}, FetchStatus::kOk, 3, true, entries_});
+    messages_.emplace_back(FetchRangeReply{13, {}, FetchStatus::kOk, 3, true, entries_, {7, 8}});
     messages_.emplace_back(FetchRangeReply{14, {}, FetchStatus::kOverloaded, 3, false, {}});
     KeyRef hint = make_key("k", kPartitions);
     hint.hint_for = 0x0102;
@@ -119,14 +108,6 @@ class MessageTest : public ::testing::Test {
                                      303, actors_, items_});
     messages_.emplace_back(
         RoundReply{22, RoundStatus::kUnequal, {400, 401}, 402, std::string_view("\1\0", 2)});
-    looked_.push_back({make_key("a", kPartitions), 0xd16e57});
-    messages_.emplace_back(Look{23, 300, {70, 4}, looked_});
-    held_ = {{true, {}}, {false, "r"}};
-    messages_.emplace_back(LookReply{24, {500, 600}, FetchStatus::kFilling, true, {71, 5}, held_});
-    written_.push_back({make_key("a", kPartitions), "r"});
-    messages_.emplace_back(
-        LookedWrite{25, 300, {500, 600}, {70, 4}, Durability::kSynced, written_});
-    messages_.emplace_back(Look{26, 300, {70, 4}, looked_, 9});
     for (const Message& message : messages_) {
       payload_ += bytes_of(message);
     }
@@ -136,7 +117,7 @@ class MessageTest : public ::testing::Test {
   template <typename T>
   T passed(size_t index) {
     bytes_ = bytes_of(messages_[index]);
-    reader_.start(frame_of(bytes_, 1));
+    reader_.start(data_frame(bytes_, 1));
     const Message* const message = reader_.next();
     if (message == nullptr || !std::holds_alternative<T>(*message)) {
       ADD_FAILURE() << "message " << index << " was not read";
@@ -156,9 +137,6 @@ class MessageTest : public ::testing::Test {
   KeyRef round_key_ = make_key("{tag}key", kPartitions);
   std::vector<ActorId> actors_ = {7, 8};
   std::vector<ReapItem> items_;
-  std::vector<LookedKey> looked_;
-  std::vector<LookReply::Held> held_;
-  std::vector<RangeEntry> written_;
   std::vector<Message> messages_;
   std::string payload_;
   std::string bytes_;
@@ -178,12 +156,12 @@ TEST_F(MessageTest, GoldenBytes) {
       "01540000000100000000000000ac02f403640201087b7461677d6b657905b7f28101a202000000000000003200"
       "00000000000003000000000000003c0000000000000000010576616c756512393000000000000076"
       "616c7565",
-      "021b000000020000000000000001010005000000000000000600000000000000",
-      "031a00000003000000000000000707d2040000000000007b7461677d6b6579",
-      "0450000000040000000000000000000101576ed1000000000005b7f28101a20200000000000000320000"
+      "021d0000000200000000000000010100090105000000000000000600000000000000",
+      "0312000000030000000000000007037b7461677d6b6579",
+      "045100000004000000000000000000010101576ed1000000000005b7f28101a20200000000000000320000"
       "000000000003000000000000003c0000000000000000010576616c75651239300000000000007661"
       "6c7565",
-      "0414000000050000000000000000000000576ed10000000000",
+      "041500000005000000000000000000000000576ed10000000000",
       "056800000006000000000000000801060504010102030405580200006300000000000000f9ffffffffff"
       "ffff0103080000000000000009000000000000000a000000000000000b000000000000000c000000"
       "000000000d0000000000000009706173736564206f6e7061746368",
@@ -197,10 +175,10 @@ TEST_F(MessageTest, GoldenBytes) {
       "0609000000080000000000000001",
       "072d000000090000000000000009ff00ff3f0a00000000000000fc3f0d000000000000000b0000000c00"
       "0000006166746572",
-      "08570000000d000000000000000000000300010201613c05b7f28101a202000000000000003200000000"
+      "08590000000d0000000000000000000003000107080201613c05b7f28101a202000000000000003200000000"
       "00000003000000000000003c0000000000000000010576616c756512393000000000000076616c75"
       "65000764616d61676564",
-      "080f0000000e0000000000000000000403000000",
+      "08110000000e00000000000000000004030000000000",
       "01180000000f00000000000000010000010202010000000000000"
       "16b72",
       "101d0000001000000000000000ac02ff004d000000000000001604000003f9ffff01",
@@ -212,11 +190,6 @@ TEST_F(MessageTest, GoldenBytes) {
       "1449000000150000000000000002ac02ad028200ae02af02020700000000000000080000000000000002"
       "087b7461677d6b6579576ed1000000000001087b7461677d6b6579010000000000000000",
       "151600000016000000000000000390030192010000000000000100",
-      "16250000001700000000000000ac0246000000000000000400000000000000010161576ed10000000000",
-      "17220000001800000000000000f403640101470000000000000005000000000000000201000172",
-      "18230000001900000000000000ac02f403644600000000000000040000000000000002010161"
-      "0172",
-      "16260000001a00000000000000ac0246000000000000000400000000000000010161576ed1000000000009",
   };
   // NOLINTEND(bugprone-suspicious-missing-comma)
   ASSERT_EQ(messages_.size(), golden.size());
@@ -238,6 +211,8 @@ TEST_F(MessageTest, ReplicateAndItsAckComeBack) {
   EXPECT_EQ(ack.status, AckStatus::kFilling);
   EXPECT_EQ(ack.durability, Durability::kLogged);
   EXPECT_EQ(ack.highest, (Dot{5, 6}));
+  EXPECT_EQ(ack.term, 9U);
+  EXPECT_TRUE(ack.is_leader);
 }
 
 TEST_F(MessageTest, AHintComesBackWithItsTarget) {
@@ -256,10 +231,10 @@ TEST_F(MessageTest, FetchAndItsRepliesComeBack) {
   expect_same_key(fetch.key, key_);
   EXPECT_TRUE(fetch.full_state);
   EXPECT_TRUE(fetch.from_hints);
-  EXPECT_EQ(fetch.ended_ms, 1234U);
   const auto with_record = passed<FetchReply>(3);
   EXPECT_EQ(with_record.status, FetchStatus::kFilling);
   EXPECT_TRUE(with_record.has_record);
+  EXPECT_TRUE(with_record.is_undecided);
   EXPECT_EQ(with_record.digest, 0xd16e57U);
   EXPECT_EQ(with_record.record, record_);
   const auto digest_only = passed<FetchReply>(4);
@@ -336,6 +311,7 @@ TEST_F(MessageTest, RangesComeBack) {
   const auto reply = passed<FetchRangeReply>(9);
   EXPECT_EQ(reply.partition, 3);
   EXPECT_TRUE(reply.done);
+  EXPECT_EQ(reply.log, (LogPosition{7, 8}));
   ASSERT_EQ(reply.entries.size(), 2U);
   expect_same_key(reply.entries[0].key, entries_[0].key);
   EXPECT_EQ(reply.entries[0].record, record_);
@@ -391,61 +367,8 @@ TEST_F(MessageTest, RoundsComeBackWhole) {
   EXPECT_EQ(reply.agreed, std::string_view("\1\0", 2));
 }
 
-TEST_F(MessageTest, LooksAndTheirWritesComeBack) {
-  const auto look = passed<Look>(19);
-  EXPECT_EQ(look.epoch, 300U);
-  EXPECT_EQ(look.dot, (Dot{70, 4}));
-  ASSERT_EQ(look.keys.size(), 1U);
-  expect_same_key(look.keys[0].key, looked_[0].key);
-  EXPECT_EQ(look.keys[0].digest, 0xd16e57U);
-  const auto reply = passed<LookReply>(20);
-  EXPECT_EQ(reply.rounds, (Rounds{500, 600}));
-  EXPECT_EQ(reply.status, FetchStatus::kFilling);
-  EXPECT_TRUE(reply.is_told);
-  EXPECT_EQ(reply.higher, (Dot{71, 5}));
-  ASSERT_EQ(reply.held.size(), 2U);
-  EXPECT_TRUE(reply.held[0].is_same);
-  EXPECT_EQ(reply.held[1].record, "r");
-  const auto write = passed<LookedWrite>(21);
-  EXPECT_EQ(write.dot, (Dot{70, 4}));
-  EXPECT_EQ(write.durability, Durability::kSynced);
-  ASSERT_EQ(write.entries.size(), 1U);
-  EXPECT_EQ(write.entries[0].record, "r");
-}
-
-TEST_F(MessageTest, ProposalsAndVotes) {
-  const Stamp follows = 60;
-  const Basis basis{0, {50, 9}};
-  const std::vector<NodeId> voters = {7, 8, 9};
-  const VoteCount count{1, 2, 4, 3, Decision::kAbort};
-  LookedWrite write{25,       300,           {},         {70, 4}, Durability::kSynced,
-                    written_, {&follows, 1}, {&basis, 1}};
-  messages_ = {Proposal{write, voters, {3, 2}, {6, 1}, count},
-               Votes{25, 3, write.dot, count, true}};
-  write.is_agreed = true;
-  messages_.emplace_back(write);
-  const auto proposal = passed<Proposal>(0);
-  EXPECT_TRUE(std::ranges::equal(proposal.voters, voters));
-  EXPECT_EQ(proposal.of_new.voters, 6U);
-  EXPECT_EQ(proposal.count, count);
-  ASSERT_EQ(proposal.bases.size(), 1U);
-  EXPECT_EQ(proposal.bases.front().dot, basis.dot);
-  EXPECT_EQ(passed<Votes>(1).count, count);
-  EXPECT_TRUE(passed<Votes>(1).wants_answer);
-  EXPECT_TRUE(passed<LookedWrite>(2).is_agreed);
-}
-
-TEST_F(MessageTest, Offers) {
-  LookedWrite write{25, 300, {}, {70, 4}, Durability::kSynced, written_};
-  messages_ = {write};
-  write.is_offer = true;
-  messages_.emplace_back(write);
-  EXPECT_FALSE(passed<LookedWrite>(0).is_offer);
-  EXPECT_TRUE(passed<LookedWrite>(1).is_offer);
-}
-
 TEST_F(MessageTest, Differences) {
-  const KeyRef key = written_.front().key;
+  const KeyRef key = key_;
   messages_ = {DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
                DifferenceReply{25, {3, 4}, FetchStatus::kFilling, 7, kTypeSet, 99, "ab", "record"}};
   const auto fetch = passed<DifferenceFetch>(0);
@@ -467,7 +390,7 @@ TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
     const auto size = static_cast<uint32_t>(body.size());
     bytes.append(reinterpret_cast<const char*>(&size), sizeof size);
     bytes += body;
-    reader_.start(frame_of(bytes, 1));
+    reader_.start(data_frame(bytes, 1));
     return reader_.next() != nullptr;
   };
   EXPECT_TRUE(asks(std::string_view("\2\0\2", 3)));  // nodes 0 and 3
@@ -480,7 +403,7 @@ TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
 // Reads a payload whole; true where it was well-formed, and then what was read is written again to
 // `again`.
 bool read_all(MessageReader& reader, std::string_view payload, uint32_t count, std::string* again) {
-  reader.start(frame_of(payload, count));
+  reader.start(data_frame(payload, count));
   again->clear();
   while (const Message* message = reader.next()) {
     *again += bytes_of(*message);
@@ -509,10 +432,9 @@ TEST_F(MessageTest, WellSummedNonsenseIsRefusedOrReadAsItIs) {
     for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
       std::string spoilt = bytes;
       spoilt[bit / 8] = static_cast<char>(spoilt[bit / 8] ^ (1 << (bit % 8)));
-      const uint64_t skipped = reader_.skipped_count();
       if (!read_all(reader_, spoilt, 1, &again)) {
         ++refused;
-      } else if (reader_.skipped_count() == skipped) {
+      } else {
         ++accepted;
         EXPECT_EQ(again, spoilt);
       }
@@ -522,12 +444,9 @@ TEST_F(MessageTest, WellSummedNonsenseIsRefusedOrReadAsItIs) {
   EXPECT_GT(accepted, 500U);
 }
 
-TEST_F(MessageTest, UnknownKindsAreSkipped) {
-  const std::string unknown = std::string("\xc8\x03\x00\x00\x00", 5) + "abc";
+TEST_F(MessageTest, UnknownKindsAreRefused) {
   std::string again;
-  EXPECT_TRUE(read_all(reader_, unknown + bytes_of(messages_[0]) + unknown, 3, &again));
-  EXPECT_EQ(again, bytes_of(messages_[0]));
-  EXPECT_EQ(reader_.skipped_count(), 2U);
+  EXPECT_FALSE(read_all(reader_, from_hex("c803000000") + "abc", 1, &again));
 }
 
 TEST_F(MessageTest, PartitionsOutsideTheRingAreRefused) {

@@ -96,18 +96,12 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
   const RangeEntry entries[] = {{set.key, load}, {set.key, "small"}, {set.key, load}};
   FetchRangeReply page;
   page.id = 7;
-  const ToldCeiling ceiling{1, 2};
-  page.ceilings = {&ceiling, 1};
   page.entries = entries;
-  LookedWrite looked;
-  looked.id = 7;
-  looked.entries = entries;
-  const LookReply::Held held[] = {{true, {}}, {false, load}};
-  LookReply seen;
-  seen.id = 7;
-  seen.held = held;
+  ExecuteRequest execute;
+  execute.operation = std::make_shared<OwnedOperation>(set);
+  const LeaderMessageBody body = execute;
   for (const Message& message : {Message(fetched), Message(request), Message(reply), Message(page),
-                                 Message(looked), Message(seen)}) {
+                                 Message(LeaderMessage{7, 0, {}, 0, &body})}) {
     const LargeFrame frame = large_frame_of(message, kOrigin);
     for (const Value& piece : frame.rest) {
       EXPECT_TRUE(piece.size() < 200 || piece.bytes().data() == load.data()) << message.index();

@@ -8,7 +8,7 @@ foreach(plugin not_a_plugin wrong_version short_table no_name missing_scan missi
     C_STANDARD 99 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
     PREFIX "" OUTPUT_NAME ${plugin} LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/plugins)
   # In place of the project's, which name C++ warnings.
-  set_property(TARGET plugin_${plugin} PROPERTY COMPILE_OPTIONS -Wall -Wextra -Wpedantic -Werror)
+  set_property(TARGET plugin_${plugin} PROPERTY COMPILE_OPTIONS -Wall -Wextra -Wpedantic @${KINDRED_WERROR_FILE})
   list(APPEND plugin_targets plugin_${plugin})
 endforeach()
 
@@ -20,7 +20,7 @@ foreach(plugin pure_c wrong_version short_table no_name no_function)
   set_target_properties(resolver_${plugin} PROPERTIES
     C_STANDARD 99 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
     PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/plugins)
-  set_property(TARGET resolver_${plugin} PROPERTY COMPILE_OPTIONS -Wall -Wextra -Wpedantic -Werror)
+  set_property(TARGET resolver_${plugin} PROPERTY COMPILE_OPTIONS -Wall -Wextra -Wpedantic @${KINDRED_WERROR_FILE})
   list(APPEND plugin_targets resolver_${plugin})
 endforeach()
 

@@ -1,4 +1,4 @@
-kindred_test(plugins_memory_test
+kindred_test(plugins_memory_test OPTIMISED
   SOURCES ordered_index_test.cc memory_engine_test.cc
   DEPENDS kindred_memory kindred_plugin_api)
 

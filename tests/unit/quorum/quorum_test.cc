@@ -132,7 +132,7 @@ TEST(ResolveQuorum, TakesTheConfiguredNumbers) {
   EXPECT_EQ(quorum.write.durable, 0);
   EXPECT_EQ(quorum.read.primary, 0);
   EXPECT_EQ(quorum.write.primary, 0);
-  EXPECT_EQ(quorum.modify_read, 2);
+  EXPECT_EQ(quorum.overlapping_read, 2);
 }
 
 TEST(ResolveQuorum, CapsConfiguredNumbersAtTheMembers) {
@@ -140,7 +140,7 @@ TEST(ResolveQuorum, CapsConfiguredNumbersAtTheMembers) {
   EXPECT_EQ(alone.read.needed, 1);
   EXPECT_EQ(alone.write.needed, 1);
   EXPECT_EQ(alone.write.durable, 1);
-  EXPECT_EQ(alone.modify_read, 1);
+  EXPECT_EQ(alone.overlapping_read, 1);
   const ResolvedQuorum two = resolve_quorum({}, {3, 3, 0}, 3, 2);
   EXPECT_EQ(two.read.needed, 2);
   EXPECT_EQ(two.write.needed, 2);
@@ -190,9 +190,9 @@ TEST(ResolveQuorum, AModifyReadsWhatWritesReach) {
     for (uint8_t read = 1; read <= copies; ++read) {
       for (uint8_t write = 1; write <= copies; ++write) {
         const ResolvedQuorum quorum = resolve_quorum({}, {read, write, 0}, 7, copies);
-        EXPECT_GT(quorum.modify_read + write, copies);
-        EXPECT_GE(quorum.modify_read, read);
-        EXPECT_LE(quorum.modify_read, copies);
+        EXPECT_GT(quorum.overlapping_read + write, copies);
+        EXPECT_GE(quorum.overlapping_read, read);
+        EXPECT_LE(quorum.overlapping_read, copies);
       }
     }
   }
@@ -202,9 +202,10 @@ TEST(ResolveQuorum, AModifyReadsWhatWritesReach) {
 TEST(ResolveQuorum, AModifyWithALargerWriteQuorumReadsNoFewer) {
   QuorumSpec spec;
   spec.w = 3;
-  EXPECT_EQ(resolve_quorum(spec, {1, 2, 0}, 3, 3).modify_read, 2);
+  EXPECT_EQ(resolve_quorum(spec, {1, 2, 0}, 3, 3).overlapping_read, 2);
   spec.w = 1;
-  EXPECT_EQ(resolve_quorum(spec, {1, 2, 0}, 3, 3).modify_read, 3) << "its own kind come before it";
+  EXPECT_EQ(resolve_quorum(spec, {1, 2, 0}, 3, 3).overlapping_read, 3)
+      << "its own kind come before it";
 }
 
 // Of the old list 1, 2, 3 only 1 has it; 3's hint is no primary's word.
@@ -237,7 +238,7 @@ struct SourcesCase {
 };
 
 TEST(FillSources, MeetEveryWriteQuorumThatTheLostMemoryWasPartOf) {
-  const SourcesCase cases[] = {{2, 3, 3, 2}, {3, 3, 3, 1}, {1, 3, 3, 2}, {2, 3, 1, 0},
+  const SourcesCase cases[] = {{2, 3, 3, 2}, {3, 3, 3, 2}, {1, 3, 3, 2}, {2, 3, 1, 0},
                                {2, 3, 2, 1}, {1, 2, 2, 1}, {3, 5, 5, 3}, {0, 3, 3, 2}};
   for (const SourcesCase& one : cases) {
     EXPECT_EQ(fill_sources_needed({2, one.write, 0}, one.replicas, one.copies, true), one.sources)
@@ -251,7 +252,7 @@ TEST(FillSources, MeetEveryWriteQuorumThatTheLostMemoryWasPartOf) {
 // W=2 of three met a write at the removed member and one of the two that are left.
 TEST(FillSources, ListThatLostAMemberIsReadAsItWas) {
   EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 2, false), 2);
-  EXPECT_EQ(resolve_quorum({}, {1, 2, 0}, 3, 2).modify_read, 2);
+  EXPECT_EQ(resolve_quorum({}, {1, 2, 0}, 3, 2).overlapping_read, 2);
 }
 
 }  // namespace

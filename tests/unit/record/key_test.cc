@@ -108,13 +108,13 @@ TEST(KeyTest, HintsLieOutsideOfAllPartitions) {
   }
 }
 
-TEST(KeyTest, AProposalIsStoredByPartitionAndNumber) {
-  const std::string bytes = stored(KeyRef::proposal(1, 16, 258));
+TEST(KeyTest, ALogRecordIsStoredByPartitionAndNumber) {
+  const std::string bytes = stored(KeyRef::log_record(1, 16, 258));
   EXPECT_EQ(bytes, std::string("\7\4\0\0\0\0\0\0\0\1\2\0", 12));
-  EXPECT_TRUE(all_proposals_range().begin <= bytes && bytes < all_proposals_range().end);
+  EXPECT_TRUE(all_log_records_range().begin <= bytes && bytes < all_log_records_range().end);
   KeyRef read;
   ASSERT_TRUE(decode_stored_key(bytes, 16, &read));
-  EXPECT_EQ(read.hint_for, kProposals);
+  EXPECT_EQ(read.hint_for, kLogRecords);
   EXPECT_EQ(read.partition, 1);
   EXPECT_EQ(read.hash, 258U);
 }

@@ -5,37 +5,25 @@
 namespace kindred {
 namespace {
 
-TEST(MessagesAhead, WhatTheReaderUsesAgainIsCopied) {
+TEST(MessagesAhead, KeepsReadsAndWritesInOrder) {
   MessagesAhead ahead;
-  LookedKey looked;
-  RangeEntry entry;
-  Look look;
-  look.keys = {&looked, 1};
-  LookedWrite write;
-  write.entries = {&entry, 1};
+  Fetch fetch;
+  Replicate write;
   for (uint64_t hash = 0; !ahead.is_full(); ++hash) {
-    looked.key.hash = entry.key.hash = hash;
-    ASSERT_TRUE(ahead.take(hash % 2 == 0 ? Message(look) : Message(write)));
+    fetch.key.hash = write.key.hash = hash;
+    ASSERT_TRUE(ahead.take(hash % 2 == 0 ? Message(fetch) : Message(write)));
   }
   for (size_t i = 0; i < ahead.messages().size(); i += 2) {
     EXPECT_EQ(ahead.keys()[i].hash, i);
-    EXPECT_EQ(std::get<Look>(ahead.messages()[i]).keys.front().key.hash, i);
-    EXPECT_EQ(std::get<LookedWrite>(ahead.messages()[i + 1]).entries.front().key.hash, i + 1);
+    EXPECT_EQ(std::get<Fetch>(ahead.messages()[i]).key.hash, i);
+    EXPECT_EQ(std::get<Replicate>(ahead.messages()[i + 1]).key.hash, i + 1);
   }
 }
 
-TEST(MessagesAhead, ChangesAndLooksOfSeveralKeysAreNotKept) {
+TEST(MessagesAhead, DoesNotKeepMessagesThatPointIntoTheReader) {
   MessagesAhead ahead;
-  const LookedKey looked[2] = {};
-  const RangeEntry entry;
-  const Stamp follows = 1;
-  Look look;
-  look.keys = looked;
-  LookedWrite change;
-  change.entries = {&entry, 1};
-  change.follows = {&follows, 1};
-  EXPECT_FALSE(ahead.take(look));
-  EXPECT_FALSE(ahead.take(change));
+  EXPECT_FALSE(ahead.take(LeaderMessage{}));
+  EXPECT_FALSE(ahead.take(PassOn{}));
   EXPECT_TRUE(ahead.messages().empty());
 }
 

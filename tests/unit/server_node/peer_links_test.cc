@@ -18,7 +18,7 @@ class Peer final : public PeerLinkEvents {
       : loop_(loop), on_change_(std::move(on_change)) {
     links.emplace(loop, "127.0.0.1", *this, kStuckUsMax);
     listen(0);
-    links->set_hello({id, address, 0});
+    links->set_hello({id, address});
     links->set_cluster(kCluster);
   }
 
@@ -84,13 +84,11 @@ class PeerLinksTest : public testing::Test {
     }
   }
 
-  /// A frame of 300 bytes whose header says that it has 65,536 more, as this version sends it or
-  /// the one before the header's check.
-  static std::string with_damaged_length(bool is_checked) {
+  /// A frame of 300 bytes whose header says that it has 65,536 more.
+  static std::string with_damaged_length() {
     std::string frame;
     encode_frame(FrameKind::kControl, {kCluster, 1}, std::string(300, 'x'), &frame);
     frame[22] = static_cast<char>(frame[22] ^ 1);
-    frame[39] = static_cast<char>(is_checked ? frame[39] : 0);
     return frame;
   }
 
@@ -145,7 +143,7 @@ TEST_F(PeerLinksTest, LargeFramesOfAnotherClusterCloseTheLink) {
 TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAnew) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
-  a_.links->send(b_.address, with_damaged_length(/*is_checked=*/true));
+  a_.links->send(b_.address, with_damaged_length());
   run_until([&] { return !b_.rejections.empty(); });
   EXPECT_EQ(b_.rejections, std::vector<std::string>{std::string(name_of(FrameError::kBadHeader))});
   EXPECT_EQ(b_.links->metrics().rejected_frames, 1U);
@@ -157,11 +155,32 @@ TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAnew) {
 TEST_F(PeerLinksTest, ALinkThatFallsSilentWithinAFrameIsDialledAnew) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
-  a_.links->send(b_.address, with_damaged_length(/*is_checked=*/false));
+  std::string frame;
+  encode_frame(FrameKind::kControl, {kCluster, 1}, "payload", &frame);
+  frame.pop_back();
+  a_.links->send(b_.address, frame);
   run_until([&] { return !b_.rejections.empty(); });
   EXPECT_EQ(b_.rejections, std::vector<std::string>{"the rest of a frame does not come"});
   say_until_heard("second");
   EXPECT_EQ(a_.downs, 0);
+}
+
+TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
+  FrameHeader header;
+  header.kind = FrameKind::kHello;
+  header.version = 1;
+  std::string frame(kFrameHeaderBytes, '\0');
+  seal_frame(header, frame.data());
+  Timer again(loop_, [&] {
+    a_.links->send(b_.address, frame);
+    look();
+  });
+  again.start(0, 20);
+  run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
+  ASSERT_EQ(b_.rejections.size(), 1U);
+  EXPECT_TRUE(b_.rejections[0].starts_with(
+      "the peer uses protocol version 1 and this node uses version 2"));
+  EXPECT_TRUE(b_.frames.empty());
 }
 
 TEST_F(PeerLinksTest, WhatIsTooMuchIsDroppedAndTheLinkStays) {
@@ -209,7 +228,7 @@ TEST_F(PeerLinksTest, ALinkIsDialledAgainUntilTheOtherIsThere) {
 
 TEST_F(PeerLinksTest, APeerThatTakesNothingForLongIsGivenUp) {
   PeerLinks impatient(loop_, "127.0.0.1", a_, 0);
-  impatient.set_hello({3, a_.address, 0});
+  impatient.set_hello({3, a_.address});
   std::string frame;
   encode_frame(FrameKind::kData, {kCluster, 1}, std::string(kPartBytes / 2, 'x'), &frame);
   impatient.send(b_.address, frame);

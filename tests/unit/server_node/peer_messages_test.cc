@@ -6,7 +6,7 @@ namespace kindred {
 namespace {
 
 TEST(PeerMessages, SurviveTheirBytes) {
-  const LinkHello hello{42, {"127.0.0.1", 17001}, 5};
+  const LinkHello hello{42, {"127.0.0.1", 17001}};
   LinkHello read_hello;
   ASSERT_TRUE(decode_hello(encode_hello(hello), &read_hello));
   EXPECT_EQ(read_hello, hello);
@@ -20,8 +20,6 @@ TEST(PeerMessages, SurviveTheirBytes) {
                                      MakeBackup{12, "monday"},
                                      BackupReply{13, "no", "d"},
                                      StillAtIt{14},
-                                     KeepScript{"return 1"},
-                                     AskScripts{},
                                      ScriptsDigest{16, 17},
                                      ScriptsKnown{18, 19, {std::string(40, 'a')}},
                                      ScriptTold{20, "return 2"},
@@ -35,19 +33,6 @@ TEST(PeerMessages, SurviveTheirBytes) {
   }
 }
 
-TEST(PeerMessages, PublicationsSurviveTheirBytes) {
-  const Publication publication{true, "chan\r\nnel", std::string_view("\0message", 8)};
-  const std::string bytes = encode_publication(publication);
-  Publication read;
-  ASSERT_TRUE(decode_publication(bytes, &read));
-  EXPECT_TRUE(read.to_shard_channel);
-  EXPECT_EQ(read.channel, publication.channel);
-  EXPECT_EQ(read.message, publication.message);
-  EXPECT_FALSE(decode_publication("", &read));
-  EXPECT_FALSE(decode_publication("\x02", &read));
-  EXPECT_FALSE(decode_publication(bytes.substr(0, 5), &read));
-}
-
 TEST(PeerMessages, CutOrLengthenedBytesAreRefused) {
   const std::string bytes = encode_control(CountKeys{7, {1, 2, 3}});
   ControlMessage read;
@@ -56,7 +41,7 @@ TEST(PeerMessages, CutOrLengthenedBytesAreRefused) {
   }
   EXPECT_FALSE(decode_control(bytes + "x", &read));
   EXPECT_FALSE(decode_control("\x63", &read));
-  const std::string hello_bytes = encode_hello({42, {"127.0.0.1", 17001}, 0});
+  const std::string hello_bytes = encode_hello({42, {"127.0.0.1", 17001}});
   LinkHello hello;
   for (size_t size = 0; size < hello_bytes.size(); ++size) {
     EXPECT_FALSE(decode_hello(hello_bytes.substr(0, size), &hello)) << size;

@@ -4,4 +4,4 @@ kindred_test(session_test
           tracking_test.cc transaction_test.cc watch_test.cc
   DEPENDS kindred_session)
 # A program of its own, as the bug bank builds it too.
-kindred_test(scripts_test SOURCES script_claims_test.cc script_order_test.cc script_waves_test.cc scripts_test.cc DEPENDS kindred_session)
+kindred_test(scripts_test SOURCES scripts_test.cc DEPENDS kindred_session)

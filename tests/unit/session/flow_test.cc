@@ -137,52 +137,14 @@ TEST_F(FlowTest, AnyOrderOfAnswersGivesTheSameReplies) {
   } while (std::next_permutation(order.begin(), order.end()));
 }
 
-TEST_F(FlowTest, ModificationsOfAKeyOverlapEachOtherButNotPlainCommands) {
-  receive(session_, line("INCR n") + line("INCR n") + line("GET n") + line("GET m"));
-  EXPECT_EQ(asked(), 2U) << "GET n waits for both, and what follows it waits too";
-  EXPECT_FALSE(session_.wants_read());
-  service().answer(0);
-  resume();
-  EXPECT_EQ(asked(), 2U);
-  service().answer(1);
-  resume();
+TEST_F(FlowTest, AllKindsOfCommandsOnAKeyAreSubmittedWithoutWaiting) {
+  receive(session_, line("INCR n") + line("GET n") + line("SET n 1") + line("INCR n"));
   EXPECT_EQ(asked(), 4U);
   EXPECT_TRUE(session_.wants_read());
 }
 
-TEST_F(FlowTest, AModificationWaitsForPlainCommandsOnItsKeyOnly) {
-  receive(session_, line("SET n 1") + line("INCR m") + line("INCR n"));
-  EXPECT_EQ(asked(), 2U);
-  service().answer(0);
-  resume();
-  ASSERT_EQ(asked(), 3U);
-  EXPECT_EQ(service().asked()[2].key, "n");
-}
-
-TEST_F(FlowTest, WhatFollowsALargeRequestOnItsKeyWaitsForIt) {
-  const std::string large(kLargeValueBytes, 'l');
-  const std::vector<std::string> larges[] = {
-      {"SET", "k", large}, {"MSET", "k", large}, {"APPEND", "k", large}};
-  for (const auto& words : larges) {
-    const std::string small = words.front() == "APPEND" ? "APPEND k s" : "SET k s";
-    const size_t first = asked();
-    receive(session_, line(small) + request(words));
-    ASSERT_EQ(asked(), first + 2) << "it need not wait itself";
-    service().answer(first);
-    resume();
-    receive(session_, line("GET other") + line(small));
-    ASSERT_EQ(asked(), first + 3) << words.front();
-    service().answer(first + 1);
-    resume();
-    ASSERT_EQ(asked(), first + 4);
-    service().answer(first + 2);
-    service().answer(first + 3);
-  }
-}
-
-TEST_F(FlowTest, CommandsOnManyKeysWaitForEachOfTheirKeys) {
+TEST_F(FlowTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
   receive(session_, line("SET b 1") + line("DEL a b c"));
-  EXPECT_EQ(asked(), 1U);
   service().answer(0);
   resume();
   ASSERT_EQ(asked(), 4U);

@@ -89,6 +89,12 @@ inline std::string sent(Session& session) {
 /// What a session with a service that answers at once says to bytes.
 inline std::string talk(Session& session, std::string_view bytes) {
   receive(session, bytes);
+  // A procedure's time slice is measured by the real clock, so even a short one may take several
+  // turns.
+  while (!session.order().empty() && session.hub().any_yields()) {
+    session.hub().begin_turn();
+    session.hub().resume();
+  }
   return sent(session);
 }
 

@@ -30,6 +30,14 @@ class ScriptedService final : public NodeService {
   void answer(size_t index, Outcome outcome = {}) {
     client_.operation_done(asked_[index].token, std::move(outcome));
   }
+  /// Executes the operation on an in-memory store, which answers it.
+  void serve(size_t index) {
+    const Asked asked = asked_[index];
+    Operation operation = asked.operation;
+    operation.key.key = asked.key;
+    operation.value = Value::borrowed(asked.value);
+    inner_.submit(asked.token, operation);
+  }
   /// Answers a read with one live string.
   void answer_value(size_t index, std::string_view value) {
     Outcome outcome;
@@ -104,11 +112,6 @@ class ScriptedService final : public NodeService {
   }
   std::vector<std::pair<ClientToken, bool>>& saves() { return saves_; }
   uint64_t last_save_s() override { return 1'700'000'000; }
-  uint32_t clock_error_ms() override { return 10; }
-  bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
-               std::string*) override {
-    return false;
-  }
   void config_set(ClientToken token, std::vector<std::pair<std::string, std::string>>) override {
     other_tokens_.push_back(token);
   }
@@ -125,8 +128,11 @@ class ScriptedService final : public NodeService {
   void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
     other_tokens_.push_back(token);
   }
-  void announce(Question) override {}
+  void announce(Question question) override { inner_.announce(std::move(question)); }
   void poll(ClientToken token, Question question) override {
+    if (question.is_about_scripts()) {
+      return inner_.poll(token, std::move(question));
+    }
     if (question.kind == Question::Kind::kPublish) {
       spread_.push_back(question.words.back());
     }
@@ -134,7 +140,6 @@ class ScriptedService final : public NodeService {
   }
   void tell_changes(Changes changes) override { changes_.push_back(std::move(changes)); }
   const std::vector<Changes>& changes() const { return changes_; }
-  bool has_older_members() override { return false; }
   const std::vector<std::string>& spread_messages() const { return spread_; }
   void shut_down() override {}
   std::shared_ptr<const ClusterDocument> cluster() override {

@@ -46,11 +46,11 @@ TEST_F(TrackingTest, AChangeBetweenAScriptsReadAndItsCommandIsTold) {
   told();
   say(session_, "EVAL_RO return(redis.call('GET',KEYS[1])) 1 k");
   change("k");
-  worker_.service().answer_value(1, "old");
+  worker_.service().serve(1);
   while (worker_.hub().any_yields()) {
     worker_.hub().begin_turn();
   }
-  EXPECT_EQ(told(), "$3\r\nold\r\n" + kDropK);
+  EXPECT_EQ(told(), "_\r\n" + kDropK);
 }
 
 TEST_F(TrackingTest, ASlowReplyKeepsNoCacheStale) {

@@ -1,7 +1,7 @@
 #include <string>
 #include <string_view>
 
-#include "replication/types/transaction.h"
+#include "server/session/key_access.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 #include "tests/unit/session/scripted_service.h"
@@ -315,9 +315,9 @@ TEST_F(WatchTest, TheQueueIsOneOperation) {
   receive(session_, line("MULTI") + line("INCR k") + line("GET k") + line("EXEC"));
   ASSERT_EQ(asked().size(), 2U);
   EXPECT_EQ(asked()[1].key, "k");
-  EXPECT_EQ(asked()[1].operation.modification, Modification::kTransaction);
+  EXPECT_EQ(asked()[1].operation.modification, Modification::kProcedure);
   EXPECT_EQ(sent(session_), "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
-  answer(Outcome{});  // the key has moved
+  worker_.service().serve(1);  // the store does not have the value that WATCH saw
   EXPECT_EQ(sent(session_), "*-1\r\n");
   worker_.hub().resume();
   receive(session_, line("PING"));
@@ -361,25 +361,19 @@ TEST_F(WatchTest, KeysOfOnePartitionAreOneOperation) {
   receive(session_,
           line("MULTI") + line("SET {t}c 1") + line("INCR {t}b") + line("GET {t}a") + line("EXEC"));
   ASSERT_EQ(asked().size(), 3U);
-  EXPECT_EQ(asked()[2].operation.modification, Modification::kTransaction);
-  EXPECT_EQ(asked()[2].key, "{t}b") << "written last";
-  TransactionProgram program;
-  ASSERT_TRUE(decode_program(asked()[2].value, &program));
-  ASSERT_EQ(program.keys.size(), 3U);
-  ASSERT_EQ(program.actions.size(), 3U);
-  for (const TransactionProgram::Key& key : program.keys) {
-    EXPECT_EQ(key.is_watched, key.ref.key != "{t}c") << key.ref.key;
-  }
-  EXPECT_EQ(program.keys[program.actions[0].key].ref.key, "{t}c");
-  EXPECT_EQ(program.keys[program.actions[1].key].ref.key, "{t}b");
+  EXPECT_EQ(asked()[2].operation.modification, Modification::kProcedure);
+  ProcedureRequest procedure;
+  std::vector<std::string_view> args;
+  ASSERT_TRUE(decode_procedure(asked()[2].value, &procedure, &args));
+  EXPECT_EQ(procedure.watched.size(), 2U);
+  EXPECT_EQ(procedure.commands.size(), 3U);
 }
 
 TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
   receive(session_, line("MULTI") + line("SET {t}a 1") + line("COPY {t}a {t}b") + line("PING") +
                         line("EXEC"));
   ASSERT_EQ(asked().size(), 1U);
-  EXPECT_EQ(asked()[0].operation.modification, Modification::kTransaction);
-  EXPECT_EQ(asked()[0].key, "{t}b");
+  EXPECT_EQ(asked()[0].operation.modification, Modification::kProcedure);
   Outcome outcome;
   outcome.code = OutcomeCode::kNoReplicas;
   outcome.needed = 2;
@@ -391,14 +385,10 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
 }
 
 TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
-  std::string many_small_values;
-  for (int i = 0; i < 17; ++i) {
-    many_small_values += request({"SET", "{t}a", std::string(1'000'000, 'v')});
-  }
   const std::string one_after_another[] = {
       line("SET {t}a 1"), line("SET {t}a 1") + line("SET other 1"),
       line("SET {t}a 1") + line("SCRIPT FLUSH") + line("EVAL return 1 {t}b"),
-      line("SET {t}a 1") + line("SET {t}b 1") + line("KEYS *"), many_small_values};
+      line("SET {t}a 1") + line("KEYS *") + line("SET {t}b 1")};
   for (const std::string& queue : one_after_another) {
     Session& session = worker_.connect();
     const size_t before = asked().size();
@@ -410,9 +400,12 @@ TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
 
 TEST_F(WatchTest, TooMuchToBeCopiedAtOnceIsCopiedInParts) {
   Outcome too_much;
-  too_much.has_value = true;
+  ProcedureResult result;
+  result.status = ProcedureResult::Status::kNotAtomic;
+  encode_procedure_result(result, &too_much);
   receive(session_, line("MULTI") + line("APPEND {t}a 1") + line("SET {t}b 1") + line("EXEC"));
   answer(too_much);
+  worker_.hub().begin_turn();
   worker_.hub().resume();
   ASSERT_EQ(asked().size(), 3U);
   EXPECT_EQ(asked()[1].operation.modification, Modification::kAppend);
@@ -424,6 +417,7 @@ TEST_F(WatchTest, TooMuchToBeCopiedAtOnceIsCopiedInParts) {
   watch("WATCH {t}a");
   receive(session_, line("MULTI") + line("APPEND {t}a 1") + line("EXEC"));
   answer(too_much);
+  worker_.hub().begin_turn();
   EXPECT_NE(sent(session_).find("-EXECABORT"), std::string::npos);
 }
 
@@ -436,20 +430,22 @@ TEST_F(WatchTest, WhatTheUserMayNotRunIsNoPartOfIt) {
   worker_.hub().set_users(std::move(users));
   receive(session_, line("EXEC"));
   ASSERT_EQ(asked().size(), 1U);
-  TransactionProgram program;
-  ASSERT_TRUE(decode_program(asked()[0].value, &program));
-  ASSERT_EQ(program.actions.size(), 2U);
-  EXPECT_EQ(program.actions[1].operation.modification, Modification::kAppend);
+  ProcedureRequest procedure;
+  std::vector<std::string_view> args;
+  ASSERT_TRUE(decode_procedure(asked()[0].value, &procedure, &args));
+  ASSERT_EQ(procedure.commands.size(), 2U);
+  EXPECT_EQ(procedure.commands[1].spec->id, CommandId::kAppend);
 }
 
 TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
   watch("WATCH {t}0");
   std::string command = "MSET";
-  for (size_t i = 0; i < TransactionProgram::kKeysMax; ++i) {
+  for (size_t i = 0; i < KeyAccess::kKeysMax; ++i) {
     command += " {t}" + std::to_string(i + 1) + " v";
   }
   receive(session_, line("MULTI") + line(command) + line("EXEC"));
-  EXPECT_NE(sent(session_).find("at most 4096 keys"), std::string::npos);
+  worker_.hub().begin_turn();
+  EXPECT_NE(sent(session_).find("is too large"), std::string::npos);
 }
 
 }  // namespace

@@ -200,6 +200,18 @@ TEST_F(DirectStoreTest, AHintAndTheCopyAreTwoKeys) {
   EXPECT_EQ(load("k"), "copy");
 }
 
+TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
+  const KeyRef log = KeyRef::log_record(3, kTestPartitions, (uint64_t{1} << 32) | 2);
+  ASSERT_EQ(store_->store(log, record_of(log, "entry", 1), Durability::kMemory, 1),
+            StoreStatus::kDone);
+  std::vector<uint64_t> found;
+  InventoryTaker taker;
+  taker.wanted = taker.knows = [](uint32_t) { return true; };
+  taker.found = [&](const KeyRef& key, const State&) { found.push_back(key.hash); };
+  EXPECT_TRUE(take_inventory(*engine_, kTestPartitions, taker).status.ok());
+  EXPECT_EQ(found, std::vector<uint64_t>{log.hash});
+}
+
 TEST_F(DirectStoreTest, InventoryFindsSoundAndDamagedRecords) {
   ASSERT_EQ(store("good", "v", 1), StoreStatus::kDone);
   const KeyRef bad = make_key("bad", kTestPartitions);

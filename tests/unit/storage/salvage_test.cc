@@ -41,13 +41,14 @@ std::string stored_name(const KeyRef& key) {
 
 // All kinds of records: a copy whose round mark is left behind is taken for older than it is, and
 // emptied of what was salvaged.
-TEST_F(SalvageTest, RecordsHintsAndRoundMarksAreKept) {
+TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
   const KeyRef record = make_key("key", kPartitions);
   KeyRef hint = record;
   hint.hint_for = 7;
   const KeyRef mark = KeyRef::round_mark(record.partition, kPartitions);
-  const std::vector<std::string> names = {stored_name(record), stored_name(hint),
-                                          stored_name(mark)};
+  const KeyRef log = KeyRef::log_record(record.partition, kPartitions, (uint64_t{1} << 32) | 2);
+  const std::vector<std::string> names = {stored_name(record), stored_name(hint), stored_name(mark),
+                                          stored_name(log)};
   {
     plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
     ASSERT_TRUE(opened.status.ok()) << opened.status.text();

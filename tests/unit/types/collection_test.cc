@@ -11,14 +11,12 @@
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
 #include "replication/types/stream_requests.h"
-#include "tests/unit/types/element_copy.h"
+#include "tests/unit/types/random_requests.h"
 
 // A large collection does what the state does that holds the same.
 
 namespace kindred::elements_test {
 namespace {
-
-constexpr ActorId kActor = 7;
 
 /// The same key as a state and as a collection, written by the same requests.
 class Twins {
@@ -54,29 +52,29 @@ class Twins {
     return true;
   }
 
-  /// The same for requests that share a part, as a transaction. False: they ran on an overlay.
-  [[nodiscard]] bool write(const TransactionProgram& program) {
+  /// Runs a batch on an overlay of the collection and on the full state.
+  void write_batch(const std::vector<Operation>& batch) {
     const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
-    Excerpt excerpt(collection_);
-    const bool has_part = excerpt.add(program, 0);
-    State part = has_part ? excerpt.state() : Excerpt(collection_).state();
-    std::vector<Dot> read;
-    for (const Sibling& sibling : part.siblings) {
-      read.push_back(sibling.dot);
+    Workspace overlay(collection_, kNowMs, 0);
+    Workspace full(state_, nullptr, kNowMs, 0);
+    for (const Operation& operation : batch) {
+      const Outcome actual = overlay.run(operation, MutationLimits{});
+      const Outcome expected = full.run(operation, MutationLimits{});
+      EXPECT_EQ(std::tie(actual.code, actual.integer, actual.applied, actual.value),
+                std::tie(expected.code, expected.integer, expected.applied, expected.value));
     }
-    const auto of_part = run(program,
-                             has_part ? TransactionInput{.beside = excerpt.beside()}
-                                      : TransactionInput{.large = &collection_},
-                             dot, &part, &read);
-    EXPECT_EQ(of_part, run(program, {}, dot, &state_, &read));
-    std::ranges::sort(read);
-    read.erase(std::unique(read.begin(), read.end()), read.end());
+    Mutation result = overlay.result();
+    if (result.effect == Mutation::Effect::kNothing) {
+      return;
+    }
+    State part = Excerpt(collection_).state();
+    std::vector<Dot> read = result.elements.read_beside;
+    std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
     read_dots += read.size();
-    if (part.context.covers(dot)) {
-      collection_.join(change_of(read, part, dot));
-      collection_.raise(dot.actor, dot.stamp);
-    }
-    return has_part;
+    apply_elements(part, dot, std::move(result.elements));
+    collection_.join(change_of(all_dots({}, read), part, dot));
+    collection_.raise(dot.actor, dot.stamp);
+    apply_elements(state_, dot, full.result().elements);
   }
 
   [[nodiscard]] bool read(const std::string& question) {
@@ -104,7 +102,7 @@ class Twins {
   const Collection& collection() const { return collection_; }
   const State& state() const { return state_; }
 
-  size_t read_dots = 0;  // by all transactions
+  size_t read_dots = 0;  // by all batches
 
  private:
   static Outcome run(const Operation& operation, const Beside& beside, const Dot& dot,
@@ -120,249 +118,9 @@ class Twins {
     return outcome;
   }
 
-  /// What each action answered.
-  static std::vector<std::string> run(const TransactionProgram& program, TransactionInput input,
-                                      const Dot& dot, State* state, std::vector<Dot>* read) {
-    input.state = state;
-    TransactionResult result = run_program(program, {&input, 1}, kNowMs, MutationLimits{});
-    std::vector<Outcome> outcomes;
-    EXPECT_TRUE(decode_action_outcomes(result.outcome.value.bytes(), &outcomes));
-    if (result.writes.front().effect == Mutation::Effect::kElements) {
-      std::ranges::copy(result.writes.front().elements.read_beside, std::back_inserter(*read));
-      apply_elements(*state, dot, std::move(result.writes.front().elements));
-    }
-    std::vector<std::string> answers;
-    for (const Outcome& outcome : outcomes) {
-      EXPECT_NE(outcome.code, OutcomeCode::kStorageFailed);
-      answers.push_back(std::to_string(outcome.integer) + (outcome.applied ? "+" : "-") +
-                        std::string(outcome.value.bytes()));
-    }
-    return answers;
-  }
-
   State state_;
   Collection collection_;
   uint64_t writes_ = 0;
-};
-
-Operation write_of(const std::string& request) {
-  Operation operation;
-  operation.kind = OpKind::kModify;
-  operation.modification = Modification::kElements;
-  operation.value = Value::borrowed(request);
-  return operation;
-}
-
-Operation action_of(const std::string& bytes) {
-  Operation operation = write_of(bytes);
-  if (ElementRequest request; decode_request(bytes, &request) && !request.writes()) {
-    operation.kind = OpKind::kRead;
-    operation.modification = Modification::kNone;
-    operation.flags = op_flag::kWantAnswer;
-  }
-  return operation;
-}
-
-State with_elements(uint8_t type, size_t count) {
-  Copy copy(kActor);
-  std::vector<std::string> words;
-  for (size_t i = 0; i < count; ++i) {
-    if (type == kTypeSortedSet) {
-      words.push_back(score_bytes(static_cast<double>(i % 40)));
-    }
-    words.push_back("e" + std::to_string(i));
-    if (type == kTypeHash) {
-      words.push_back(std::to_string(i));
-    }
-  }
-  if (type == kTypeStream) {
-    for (size_t i = 0; i < count; ++i) {
-      const StreamId id{i / 3 + 1, i % 3 + 1};
-      const std::string trim = encode(StreamTrim{});
-      copy.write(type, What::kAddEntry, {kindred::bytes_of(id), trim, "fields"});
-    }
-    return copy.state;
-  }
-  const What what = type == kTypeList        ? What::kPush
-                    : type == kTypeSortedSet ? What::kAddScored
-                                             : What::kPut;
-  copy.write(type, what, {words.begin(), words.end()});
-  return copy.state;
-}
-
-class RandomRequests {
- public:
-  RandomRequests(uint8_t type, uint64_t seed) : type_(type), random_(seed) {}
-
-  std::string write() {
-    const std::string name = this->name();
-    const std::string other = this->name();
-    const std::string number = std::to_string(below(100));
-    const std::string score = score_bytes(static_cast<double>(below(60)) - 10);
-    if (type_ == kTypeList) {
-      switch (below(3)) {
-        case 0:
-          return bytes_of(type_, What::kPush, {name, other}, 0, below(2));
-        default:
-          return bytes_of(type_, What::kPop, {}, static_cast<int64_t>(below(4)), below(2));
-      }
-    }
-    if (type_ == kTypeStream) {
-      StreamTrim trim;
-      trim.by = static_cast<StreamTrim::By>(below(3));
-      trim.is_about = below(2) == 0;
-      trim.length = 370 + below(60);
-      trim.id = {below(60), below(3)};
-      const StreamId id{1000 + writes_++, 0};
-      const StreamId old{below(400) / 3, below(4)};
-      const std::string trimming = encode(trim);
-      switch (below(4)) {
-        case 0:
-          return bytes_of(type_, What::kTrimEntries, {trimming});
-        case 1:
-          return bytes_of(type_, What::kRemoveEntries, {kindred::bytes_of(old)});
-        default:
-          return bytes_of(type_, What::kAddEntry, {kindred::bytes_of(id), trimming, "more"});
-      }
-    }
-    if (type_ == kTypeSortedSet) {
-      switch (below(6)) {
-        case 0:
-        case 1:
-          return bytes_of(type_, What::kAddScored, {score, name}, 0,
-                          below(2) * score_flag::kIfGreater);
-        case 2:
-          return bytes_of(type_, What::kAddScored, {score, name}, 0, score_flag::kIncrement);
-        case 3:
-          return bytes_of(type_, What::kTakeRange, {range(2)});
-        case 4: {
-          SortedRange lowest;
-          lowest.last = static_cast<int64_t>(below(3));
-          lowest.is_reversed = below(2) == 0;
-          return bytes_of(type_, What::kTakeRange, {encode_range(lowest)});
-        }
-        default:
-          return bytes_of(type_, What::kRemove, {name, other});
-      }
-    }
-    const bool is_hash = type_ == kTypeHash;
-    switch (below(is_hash ? 5 : 2)) {
-      case 0:
-        return bytes_of(type_, What::kRemove, {name, other});
-      case 1:
-        return is_hash ? bytes_of(type_, What::kPut, {name, number, other, "x", name, "y"})
-                       : bytes_of(type_, What::kPut, {name, other});
-      case 2:
-        return bytes_of(type_, What::kPutIfAbsent, {name, number});
-      case 3:
-        return bytes_of(type_, What::kIncrement, {name}, 5);
-      default:
-        return bytes_of(type_, What::kIncrementByFloat, {name, "0.5"});
-    }
-  }
-
-  /// Beside the others: what queues do, and reads that a transaction may have.
-  std::string action(const Collection& all) {
-    if (below(8) == 0) {
-      return bytes_of(type_, type_ == kTypeList && below(2) == 0 ? What::kListEnd : What::kCount,
-                      {}, 0, below(2));
-    }
-    if (type_ == kTypeList && below(2) == 0) {
-      return of_list(all);
-    }
-    return type_ == kTypeStream && below(3) != 0 ? of_group() : write();
-  }
-
-  std::string read() {
-    const std::string name = this->name();
-    const std::string other = this->name();
-    if (type_ == kTypeList) {
-      const auto first = static_cast<int64_t>(below(800)) - 400;
-      return below(3) == 0
-                 ? bytes_of(type_, What::kListEnd, {}, 0, below(2))
-                 : bytes_of(type_, What::kListRange, {}, first,
-                            static_cast<uint64_t>(first + static_cast<int64_t>(below(40))));
-    }
-    if (type_ == kTypeStream) {
-      const StreamId from{below(1200), below(3)};
-      const StreamId to{from.ms + below(50), below(3)};
-      return below(4) == 0
-                 ? bytes_of(type_, What::kCount, {})
-                 : bytes_of(type_, What::kEntries, {kindred::bytes_of(from), kindred::bytes_of(to)},
-                            static_cast<int64_t>(below(9)), below(2) * stream_flag::kReversed);
-    }
-    switch (below(type_ == kTypeSortedSet ? 7 : 3)) {
-      case 0:
-        return bytes_of(type_, What::kFind, {name, other, name});
-      case 1:
-        return bytes_of(type_, What::kCount, {});
-      case 2:
-        return bytes_of(type_, What::kPage, {}, static_cast<int64_t>(below(30)),
-                        (uint64_t{1} << 52) / 100 * below(100));
-      case 3:
-        return bytes_of(type_, What::kRank, {name}, 0, below(2));
-      case 4:
-        return bytes_of(type_, What::kRangeCount, {range(50)});
-      default:
-        return bytes_of(type_, What::kRange, {range(50)});
-    }
-  }
-
- private:
-  uint64_t below(uint64_t limit) { return random_() % limit; }
-  std::string name() { return "e" + std::to_string(below(700)); }
-  std::string of_list(const Collection& all) {
-    const auto size = static_cast<int64_t>(all.count());
-    switch (below(5)) {
-      case 0: {
-        const int64_t first = static_cast<int64_t>(below(2)) - (below(2) == 0 ? size : 0);
-        const int64_t last = (below(2) == 0 ? size : 0) - 1 - static_cast<int64_t>(below(2));
-        return bytes_of(type_, What::kTrim, {}, first, static_cast<uint64_t>(last));
-      }
-      case 1:
-        if (!all.lent().empty()) {
-          return bytes_of(type_, What::kPop, {place_of(*all.lent().front())}, 1);
-        }
-        [[fallthrough]];
-      default:
-        return bytes_of(type_, What::kPush, {name()}, 0, below(2));
-    }
-  }
-  std::string of_group() {
-    const std::string group = "g" + std::to_string(below(2));
-    const StreamId id{below(2) == 0 ? below(140) : 1000 + writes_ - below(3), below(4)};
-    switch (below(32)) {
-      case 0:
-        return bytes_of(type_, What::kCreateGroup, {"k", group, kindred::bytes_of(StreamId{})}, -1);
-      case 1:
-        return bytes_of(type_, What::kSetGroupId, {"k", group, kindred::bytes_of(id)}, -1);
-      default:
-        return below(3) == 0
-                   ? bytes_of(type_, What::kAcknowledge, {"k", group, kindred::bytes_of(id)})
-                   : bytes_of(type_, What::kReadGroup, {"k", group, "c" + std::to_string(below(3))},
-                              static_cast<int64_t>(below(30) == 0 ? 0 : 1 + below(3)));
-    }
-  }
-  std::string range(uint64_t width) {
-    SortedRange range;
-    range.is_reversed = below(2) == 0;
-    range.by = below(3) == 0 && width > 10 ? SortedRange::By::kRank : SortedRange::By::kScore;
-    range.first = static_cast<int64_t>(below(500)) - 100;
-    range.last = range.first + static_cast<int64_t>(below(width));
-    range.low = static_cast<double>(below(50));
-    range.high = range.low + static_cast<double>(below(width));
-    range.is_low_open = below(3) == 0;
-    range.is_high_open = below(3) == 0;
-    if (width > 10) {
-      range.skipped = static_cast<int64_t>(below(5));
-      range.count = static_cast<int64_t>(below(20)) - 3;
-    }
-    return encode_range(range);
-  }
-
-  uint8_t type_;
-  uint64_t writes_ = 0;
-  std::mt19937_64 random_;
 };
 
 class OfType : public ::testing::TestWithParam<uint8_t> {};
@@ -386,62 +144,35 @@ TEST_P(OfType, DoesWhatTheStateDoes) {
   }
 }
 
-TEST_P(OfType, RequestsThatShareAPartDoWhatTheyDoOnAll) {
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
-    Twins twins(with_elements(GetParam(), 400));
-    RandomRequests requests(GetParam(), seed);
-    size_t done = 0;
-    for (uint64_t i = 0; i < 200 && !HasFailure(); ++i) {
-      if (GetParam() == kTypeList && i % 5 == 0) {  // for a while, or so that it is back at once
-        const std::string lend = bytes_of(kTypeList, What::kLend, {}, i % 3 == 0 ? 0 : 100, i % 2);
-        EXPECT_TRUE(twins.write(write_of(lend)));
-      }
-      std::deque<std::string> bytes;
-      TransactionProgram program;
-      program.keys.emplace_back();
-      while (program.actions.size() <= i % 6) {
-        program.actions.push_back(
-            {0, action_of(bytes.emplace_back(requests.action(twins.collection())))});
-      }
-      done += twins.write(program) ? 1 : 0;
-      EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
-    }
-    EXPECT_GT(done, 90U);
-  }
-}
-
-TEST_P(OfType, AScriptsActionsDoOnAnOverlayWhatTheyDoOnAll) {
+TEST_P(OfType, BatchOnAnOverlayMatchesTheFullState) {
   constexpr size_t kElements = 400;
-  constexpr size_t kPrograms = 60;
+  constexpr size_t kBatches = 60;
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     Twins twins(with_elements(GetParam(), kElements));
     RandomRequests requests(GetParam(), seed);
-    for (uint64_t i = 0; i < kPrograms && !HasFailure(); ++i) {
+    for (uint64_t i = 0; i < kBatches && !HasFailure(); ++i) {
       std::deque<std::string> bytes;
-      TransactionProgram program;
-      program.keys.push_back({{}, true, witness(twins.state(), kNowMs)});
+      std::vector<Operation> batch;
       const auto add = [&](std::string request) {
-        program.actions.push_back({0, action_of(bytes.emplace_back(std::move(request)))});
+        batch.push_back(action_of(bytes.emplace_back(std::move(request))));
       };
       for (uint64_t k = 0; k <= i % 5; ++k) {
         add(requests.action(twins.collection()));
         add(requests.read());
         if ((i + k) % 7 == 0) {
-          Operation& expire = program.actions.emplace_back().operation;
+          Operation& expire = batch.emplace_back();
           expire.kind = OpKind::kModify;
           expire.modification = i % 3 == 0 ? Modification::kPersist : Modification::kExpire;
           expire.expire_at_ms = kNowMs + 100'000 + i;
         }
       }
-      if (i % 11 == 0 && GetParam() == kTypeSet) {
-        add(bytes_of(kTypeSet, What::kTake, {}, 3, i));
-      } else if (i % 11 == 0 && GetParam() == kTypeList) {
+      if (i % 11 == 0 && GetParam() == kTypeList) {
         add(bytes_of(kTypeList, What::kSetAt, {"set"}, -1));
       }
-      EXPECT_FALSE(twins.write(program));
+      twins.write_batch(batch);
       EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
     }
-    EXPECT_LT(twins.read_dots, kPrograms * kElements / 2);
+    EXPECT_LT(twins.read_dots, kBatches * kElements / 2);
   }
 }
 
@@ -453,12 +184,7 @@ TEST(Collection, TakesSomeByChanceAndNoneTwice) {
   const State state = with_elements(kTypeSet, 1000);
   const Collection collection(state);
   Excerpt excerpt(collection);
-  for (uint64_t chance = 1; chance <= 3; ++chance) {
-    const std::string take = bytes_of(kTypeSet, What::kTake, {}, 20, chance);
-    ASSERT_TRUE(excerpt.add(write_of(take)));
-  }
-  const std::string put = bytes_of(kTypeSet, What::kPut, {"e1"});
-  EXPECT_FALSE(excerpt.add(write_of(put)));  // it may be one of those that are taken
+  ASSERT_TRUE(excerpt.add(write_of(bytes_of(kTypeSet, What::kTake, {}, 60, 1))));
   EXPECT_EQ(excerpt.state().siblings.size(), 60U);
   EXPECT_EQ(excerpt.beside().count, 940U);
 }

@@ -24,24 +24,18 @@ void drift(State* state, ActorId actor, size_t added, size_t removed, std::mt199
   state->context.raise(actor, stamp + 1);
 }
 
-using Aim = DifferenceWalk::Aim;
-
 struct Walked {
   State merged;
   size_t pages = 0;
   size_t bytes = 0;
 };
 
-Walked walk(const Collection& own, const Collection& other, const DifferenceLimits& limits = {},
-            Aim aim = Aim::kMerge) {
+Walked walk(const Collection& own, const Collection& other, const DifferenceLimits& limits = {}) {
   Walked walked;
-  DifferenceWalk asker(own, limits, aim);
+  DifferenceWalk asker(own, limits);
   for (bool is_sound = true; is_sound && !asker.is_done(); ++walked.pages) {
     const std::string question = asker.question();
-    const auto page =
-        answer_difference(other, aim == Aim::kCopy ? CausalContext() : own.head().context, question,
-                          limits)
-            .value();
+    const auto page = answer_difference(other, own.head().context, question, limits).value();
     EXPECT_LE(page.listed.siblings.size(), limits.elements_max + 2);
     walked.bytes += question.size() + page.listed.siblings.size() * sizeof(Dot);
     is_sound = asker.take(page);
@@ -73,7 +67,6 @@ TEST(Difference, AllWaysMergeAsStatesDo) {
     EXPECT_TRUE(walk(own, other).merged == expected);
     EXPECT_TRUE(walk(other, own, {5, 7, 20, 1, 2}).merged == expected);
     EXPECT_TRUE(walk(Collection(kTypeSet), other).merged == right);
-    EXPECT_TRUE(walk(own, other, {}, Aim::kCopy).merged == right);
     Collection with_collection = own;
     merge_into(&with_collection, other);
     Collection with_state = own;

@@ -6,7 +6,6 @@
 #include "replication/types/list_commands.h"
 #include "replication/types/list_places.h"
 #include "replication/types/read_answer.h"
-#include "replication/types/transaction.h"
 #include "tests/unit/types/element_copy.h"
 
 namespace kindred::elements_test {
@@ -307,19 +306,6 @@ TEST(List, WhatWasOverwrittenElsewhereDoesNotReturn) {
   EXPECT_EQ(a.state.siblings.size(), 3U);
   a.ask(What::kPop, {}, 1, kFirst);
   EXPECT_EQ(a.in_order(), "next");
-}
-
-TEST(List, ACopyIsInTheSameOrder) {
-  ListCopy a(1);
-  a.rpush({"c"});
-  a.lpush({"a"});
-  a.insert(kBefore, "c", "b");
-  const Workspace source(a.state, nullptr, kNowMs, 0);
-  ListCopy b(2);
-  Workspace target(b.state, nullptr, kNowMs, 0);
-  target.replace_by(source.contents());
-  apply_elements(b.state, Dot{stamp_at_ms(kNowMs), 2}, target.result().elements);
-  EXPECT_EQ(b.in_order(), "a b c");
 }
 
 TEST(List, WhatIsTooLongIsRefusedAndCanBeMadeShorter) {

@@ -317,7 +317,7 @@ TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
 }
 
 TEST(StringChange, OtherRequestsAreNone) {
-  for (const Modification what : {Modification::kNone, Modification::kTransaction,
+  for (const Modification what : {Modification::kNone, Modification::kProcedure,
                                   Modification::kElements, Modification::kCarry}) {
     Operation operation;
     operation.modification = what;
@@ -326,12 +326,11 @@ TEST(StringChange, OtherRequestsAreNone) {
   }
 }
 
-TEST(StringChange, AnIncrementIsNeitherATurnNorAWishToTryAgain) {
+TEST(StringChange, AnIncrementIsNotATurn) {
   for (const int64_t by : {-1, 1}) {
     Operation operation;
     pack_change(string_change::Increment{by}, &operation);
     EXPECT_EQ(operation.turn(), 0U);
-    EXPECT_FALSE(operation.will_try_again());
   }
 }
 

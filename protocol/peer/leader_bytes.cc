@@ -1,0 +1,197 @@
+#include "protocol/peer/leader_bytes.h"
+
+#include <algorithm>
+#include <concepts>
+#include <memory>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "protocol/peer/leader_fields.h"
+#include "protocol/peer/message_fields.h"
+#include "protocol/peer/operation_bytes.h"
+#include "protocol/record/key.h"
+#include "protocol/record/large_records.h"
+
+namespace kindred {
+
+namespace {
+
+/// An output of BodyWriter that computes an upper bound of the size.
+struct SizeBound {
+  void varint(uint64_t /*number*/) { bytes += kVarintBytesMax; }
+  void wide(uint64_t number) { bytes += sizeof(number); }
+  void sized(std::string_view text) { bytes += kVarintBytesMax + text.size(); }
+  void add(const OwnedOperation& owned) { bytes += operation_bytes_max(owned.operation); }
+  void add(const Outcome& outcome) { bytes += outcome_bytes_max(outcome); }
+
+  size_t bytes = 0;
+};
+
+/// An output of BodyWriter that fills a buffer of that size.
+struct BufferOutput {
+  void varint(uint64_t number) { at = store_varint(at, number); }
+  void wide(uint64_t number) { at = store_le(at, number); }
+  void sized(std::string_view text) { at = store_sized_load(at, text); }
+  void add(const OwnedOperation& owned) { at = store_operation(at, owned.operation); }
+  void add(const Outcome& outcome) { at = store_outcome(at, outcome); }
+
+  char* at = nullptr;
+};
+
+template <typename Output>
+class BodyWriter {
+ public:
+  template <typename T>
+  using Of = const T;
+
+  explicit BodyWriter(Output output) : output_(output) {}
+
+  Output write_body(const LeaderMessageBody& body) {
+    output_.varint(body.index());
+    std::visit(*this, body);
+    return output_;
+  }
+
+  void operator()(const auto&... values) { (write(values), ...); }
+  void wide(auto... numbers) { (output_.wide(numbers), ...); }
+  void shared(const Value& value) { write(value); }
+  void choice(auto value, auto /*last*/) { output_.varint(static_cast<uint8_t>(value)); }
+  void check(const auto& /*is_valid*/) {}
+
+ private:
+  void write(const std::unsigned_integral auto& number) { output_.varint(number); }
+  void write(const Value& value) { output_.sized(value.bytes()); }
+  void write(const KeyHolder& key) { output_.sized(key.ref().key); }
+  void write(const SharedEntry& entry) { write(*entry); }
+  template <typename T>
+  void write(const std::shared_ptr<const T>& optional) {
+    write(optional != nullptr);
+    if (optional != nullptr) {
+      output_.add(*optional);
+    }
+  }
+  template <typename T>
+  void write(const std::vector<T>& values) {
+    write(values.size());
+    for (const T& value : values) {
+      write(value);
+    }
+  }
+  void write(const auto& value) { log_fields::fields(*this, value); }
+
+  Output output_;
+};
+
+class BodyReader {
+ public:
+  template <typename T>
+  using Of = T;
+
+  BodyReader(ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition)
+      : bytes_(bytes), partitions_(partitions), slots_(partitions.slots_of(partition)) {}
+
+  template <size_t kIndex = 0>
+  void read_body(uint64_t index, LeaderMessageBody* body) {
+    if constexpr (kIndex == std::variant_size_v<LeaderMessageBody>) {
+      bytes_.fail();
+    } else if (index == kIndex) {
+      read(body->emplace<kIndex>());
+    } else {
+      read_body<kIndex + 1>(index, body);
+    }
+  }
+
+  void operator()(auto&... values) { (read(values), ...); }
+  void wide(auto&... numbers) { ((numbers = bytes_.u64()), ...); }
+  void shared(Value& value) { value = Value::kept(bytes_.sized()); }
+  template <typename Enum>
+  void choice(Enum& value, Enum last) {
+    value = read_enum(bytes_, Enum{}, last);
+  }
+  void check(const auto& is_valid) { expect(is_valid()); }
+
+ private:
+  /// Longer lists grow as they are read, so that a false count allocates little.
+  static constexpr size_t kReservedMax = 1024;
+
+  void expect(bool holds) {
+    if (!holds) {
+      bytes_.fail();
+    }
+  }
+  bool is_in_partition(const KeyRef& key) const {
+    return key.slot >= slots_.first && key.slot <= slots_.last;
+  }
+
+  template <std::unsigned_integral T>
+  void read(T& number) {
+    const uint64_t value = bytes_.varint();
+    number = static_cast<T>(value);
+    expect(uint64_t{number} == value);
+  }
+  void read(Value& value) { value = Value::copied(bytes_.sized()); }
+  void read(KeyHolder& holder) {
+    const KeyRef key = make_key(bytes_.sized(), partitions_);
+    expect(is_in_partition(key));
+    holder.assign(key);
+  }
+  void read(SharedEntry& result) {
+    auto entry = std::make_shared<LogEntry>();
+    read(*entry);
+    result = std::move(entry);
+  }
+  void read(std::shared_ptr<const OwnedOperation>& result) {
+    if (bytes_.boolean()) {
+      Operation operation;
+      expect(load_operation(bytes_, partitions_, &operation) && is_in_partition(operation.key));
+      result = std::make_shared<OwnedOperation>(operation);
+    }
+  }
+  void read(std::shared_ptr<const Outcome>& result) {
+    if (bytes_.boolean()) {
+      auto outcome = std::make_shared<Outcome>();
+      expect(load_outcome(bytes_, outcome.get()) && outcome->replicas.empty());
+      share_strings(&outcome->state);
+      outcome->state.own();
+      outcome->value.own();
+      result = std::move(outcome);
+    }
+  }
+  template <typename T>
+  void read(std::vector<T>& values) {
+    const size_t count = bytes_.count(/*element_bytes_min=*/1);
+    values.reserve(std::min(count, kReservedMax));
+    while (values.size() < count && bytes_.ok()) {
+      read(values.emplace_back());
+    }
+  }
+  template <typename T>
+  void read(T& value) {
+    log_fields::fields(*this, value);
+  }
+
+  ByteReader& bytes_;
+  const KeyPartitions& partitions_;
+  const SlotRange slots_;
+};
+
+}  // namespace
+
+// These are not inlined into the flattened code that handles plain reads and writes.
+
+[[gnu::noinline]] size_t leader_body_bytes_max(const LeaderMessageBody& body) {
+  return BodyWriter(SizeBound{}).write_body(body).bytes;
+}
+
+[[gnu::noinline]] char* store_leader_body(char* to, const LeaderMessageBody& body) {
+  return BodyWriter(BufferOutput{to}).write_body(body).at;
+}
+
+bool load_leader_body(ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition,
+                      LeaderMessageBody* body) {
+  BodyReader(bytes, partitions, partition).read_body(bytes.varint(), body);
+  return bytes.complete();
+}
+
+}  // namespace kindred

@@ -1,0 +1,89 @@
+#pragma once
+
+#include <span>
+
+#include "replication/ports/leader_messages.h"
+#include "replication/ports/log_fields.h"
+
+// The fields of each LeaderMessageBody in the order of their encoding. Besides the calls that
+// log_fields.h describes, io.choice(value, last) visits an enumeration that ranges from 0 to
+// `last`.
+namespace kindred::log_fields {
+
+/// Returns whether `entries` continue, without a gap, a log that ends at `previous`.
+inline bool continue_log(std::span<const SharedEntry> entries, LogPosition previous) {
+  for (const SharedEntry& entry : entries) {
+    if (entry->position.index != previous.index + 1 || entry->previous_term != previous.term) {
+      return false;
+    }
+    previous = entry->position;
+  }
+  return true;
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, Heartbeat>& heartbeat) {
+  io(heartbeat.is_reply);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, FindLeader>& request) {
+  io(request.failed_term, request.is_last_resort, request.is_transfer);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, FindLeaderReply>& reply) {
+  io.choice(reply.status, FindLeaderReply::Status::kNoMajority);
+  io(reply.term, reply.committed);
+  io.wide(reply.leader, reply.relay);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, VoteRequest>& request) {
+  io(request.term, request.last);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, VoteReply>& reply) {
+  io.choice(reply.status, VoteReply::Status::kUnable);
+  io(reply.term, reply.is_recovering, reply.promise, reply.committed);
+  io(reply.base, reply.entries, reply.horizon, reply.replies, reply.observed_sets);
+  io.check([&] { return continue_log(reply.entries, reply.base.position); });
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, AppendRequest>& request) {
+  io(request.term, request.probe, request.base, request.inherited, request.previous);
+  io(request.committed, request.can_execute, request.entries);
+  io.check([&] { return continue_log(request.entries, request.previous); });
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, AppendReply>& reply) {
+  io.choice(reply.status, AppendReply::Status::kUnable);
+  io(reply.term, reply.is_recovering, reply.can_lead, reply.can_sync, reply.probe);
+  io(reply.received, reply.stored, reply.applied, reply.base);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, ExecuteRequest>& request) {
+  io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
+  io.wide(request.requester, request.leader, request.after, request.finished_below);
+  io(request.term, request.id, request.attempt, request.is_in_doubt);
+  io(request.replicas, request.synced, request.dot);
+  io(request.operation);  // must be last, because its value extends to the end of the message
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, ExecuteReply>& reply) {
+  io.choice(reply.status, ExecuteReply::Status::kUnknown);
+  io.wide(reply.requester);
+  io(reply.id, reply.attempt, reply.outcome);
+  io.check(
+      [&] { return (reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr); });
+}
+
+template <typename Io>
+void fields(Io& /*io*/, Of<Io, EpochMismatch>& /*message*/) {}
+
+}  // namespace kindred::log_fields

@@ -1,0 +1,222 @@
+#include "replication/atomic/forwarder.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "replication/atomic/majority.h"
+#include "replication/atomic/progress_ids.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kStatusPollUs = 100'000;
+
+/// A query must fall into the second half of the timeout, where progress extends the deadline.
+uint64_t status_poll_us(const ShardCore& core) {
+  return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5);
+}
+constexpr uint64_t kBusyGraceUs = 4'500'000;
+
+}  // namespace
+
+bool Forwarder::Request::is_in_doubt() const {
+  return (message.is_in_doubt || sent_by) &&
+         message.purpose != ExecuteRequest::Purpose::kConfirmWrite &&
+         !KINDRED_BUG(doubtful_request_falls_back);
+}
+
+void Forwarder::Request::abandon_attempt() {
+  message.is_in_doubt = message.is_in_doubt || sent_by;
+  sent_by = {};
+}
+
+MessageId Forwarder::transfer_of(const Request& request) const {
+  return counted_id(core_.config.shard_index, IdKind::kForward, request.message.id.sequence);
+}
+
+Stamp Forwarder::submit(Submission submission, Now now) {
+  if (source_ == 0) {
+    source_ = core_.ports.random();
+  }
+  last_sequence_ = std::max(last_sequence_ + 1, stamp_at_ms(now.cluster_ms));
+  submission.message.requester = core_.self;
+  submission.message.id = {source_, last_sequence_};
+  const uint16_t partition = submission.message.operation->key.partition();
+  Queue& queue = queues_[partition];
+  Request& request =
+      queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
+  request.submitted_us = now.mono_us;
+  if (const LeaderLocator::Route route = locator_.route(partition, now); route) {
+    send(partition, queue, request, route, now);
+  }
+  return last_sequence_;
+}
+
+/// Does nothing while the request's predecessor is not on its way to the same leader.
+void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
+                     const LeaderLocator::Route& route, Now now) {
+  ExecuteRequest& message = request.message;
+  if (const auto predecessor = queue.find(message.after); predecessor == queue.end()) {
+    if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
+      // The leader could not report progress for a request that it had rejected.
+      request.deadline_us = std::max(request.deadline_us, core_.patient_after(now.mono_us));
+    }
+  } else if (predecessor->second.sent_by != route) {
+    return;
+  }
+  request.abandon_attempt();
+  core_.metrics.leader_retries += message.is_in_doubt ? 1 : 0;
+  core_.metrics.passed_on_requests += route.leader != core_.self ? 1 : 0;
+  message.term = route.term;
+  message.leader = route.leader;
+  message.finished_below = queue.begin()->first;
+  ++message.attempt;
+  request.sent_by = route;
+  request.poll_at_us = now.mono_us + status_poll_us(core_);
+  request.is_poll_unanswered = request.awaits_predecessor = false;
+  network_.send(route.next_hop, partition, message, transfer_of(request));
+}
+
+void Forwarder::poll(uint16_t partition, Request& request, Now now) {
+  if (std::exchange(request.is_poll_unanswered, true)) {
+    locator_.verify(partition, now);
+  }
+  request.poll_at_us = now.mono_us + status_poll_us(core_);
+  ExecuteRequest query = request.message;
+  query.operation = nullptr;
+  network_.send(request.sent_by.next_hop, partition, std::move(query), transfer_of(request));
+}
+
+/// A deadline is for a lack of progress, and a status query would overtake a large message.
+void Forwarder::extend_for_transfer(Request& request, Now now) const {
+  // The request has to outlast the longer timeout that PeerMonitor uses for busy nodes.
+  const uint64_t limit_ms =
+      stamp_unix_ms(request.message.id.sequence) + ShardCore::kKeyWorkUsMax / 1000;
+  if (const uint64_t busy_until_us = core_.patient_until_us(kVeryLargeProgressId);
+      busy_until_us != 0 && now.cluster_ms < limit_ms) {
+    request.deadline_us = std::max(request.deadline_us, busy_until_us + kBusyGraceUs);
+  }
+  if (const uint64_t until_us = core_.patient_until_us(transfer_of(request));
+      until_us > now.mono_us) {
+    request.poll_at_us = until_us;
+    request.deadline_us = std::max(request.deadline_us, core_.patient_after(until_us));
+  }
+}
+
+void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now) {
+  using Status = ExecuteReply::Status;
+  const auto queue = queues_.find(partition);
+  if (queue == queues_.end() || reply.id.source != source_) {
+    return;
+  }
+  const auto found = queue->second.find(reply.id.sequence);
+  // An earlier attempt that wrote nothing is not logged, so a later one may have another outcome.
+  if (found == queue->second.end() || found->second.message.attempt != reply.attempt) {
+    return;
+  }
+  Request& request = found->second;
+  switch (reply.status) {
+    case Status::kDone:
+      core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
+      return finish(partition, reply.id.sequence, Result::kDone, reply.outcome.get(), now);
+    case Status::kUnknown:
+      return finish(partition, reply.id.sequence, Result::kUnknown, nullptr, now);
+    case Status::kInProgress:
+      request.is_poll_unanswered = false;
+      // Early progress extends nothing, so a request whose majority fails still ends on time.
+      if (now.mono_us - request.submitted_us > core_.config.request_timeout_ms * 1000ULL / 2) {
+        request.deadline_us = std::max(request.deadline_us, core_.patient_after(now.mono_us));
+      }
+      return;
+    case Status::kOutOfOrder:
+      request.awaits_predecessor = true;
+      request.sent_by = {};
+      return;
+    case Status::kMissing:
+      return request.abandon_attempt();
+    case Status::kRefused:
+      request.sent_by = {};
+      [[fallthrough]];
+    case Status::kDeposed:
+      request.abandon_attempt();
+      return locator_.invalidate(partition, request.message.term);
+  }
+}
+
+void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const Outcome* outcome,
+                       Now now) {
+  Queue& queue = queues_.at(partition);
+  const auto request = queue.extract(sequence);
+  if (queue.empty()) {
+    queues_.erase(partition);
+  }
+  request.mapped().then(result, outcome, now);
+}
+
+void Forwarder::end_hopeless(uint16_t partition, Now now) {
+  const bool is_leaderless = locator_.is_leaderless(partition, now);
+  const bool cannot_elect = !is_majority_up(core_, partition);
+  Queue& queue = queues_.at(partition);
+  std::map<Stamp, Result> ended;
+  for (auto& [sequence, request] : queue) {
+    if (now.mono_us >= std::min(request.poll_at_us, request.deadline_us)) {
+      extend_for_transfer(request, now);
+    }
+    const Stamp after = request.message.after;
+    const bool has_moved =
+        core_.has_layers() &&
+        core_.placed(request.message.operation->key.ref()).partition != partition;
+    // A request leaves with its predecessor and never before it, so that the two keep their order.
+    const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
+                            (is_leaderless && !queue.contains(after) &&
+                             (request.may_fall_back || !core_.takes_writes()));
+    if (cannot_elect || has_moved || (falls_back && !request.is_in_doubt())) {
+      ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kReturned;
+    } else if (now.mono_us >= request.deadline_us) {
+      ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kExpired;
+    }
+  }
+  for (const auto& [sequence, result] : ended) {
+    finish(partition, sequence, result, nullptr, now);
+  }
+}
+
+void Forwarder::review(uint16_t partition, Now now) {
+  if (queues_.contains(partition)) {
+    end_hopeless(partition, now);
+  }
+  const auto found = queues_.find(partition);
+  const auto route =
+      found == queues_.end() ? LeaderLocator::Route{} : locator_.route(partition, now);
+  if (!route) {
+    return;
+  }
+  Queue& queue = found->second;
+  std::set<Stamp> resent;
+  for (auto& [sequence, request] : queue) {
+    const Stamp after = request.message.after;
+    if (request.sent_by == route) {
+      if (now.mono_us >= request.poll_at_us) {
+        poll(partition, request, now);
+      }
+    } else if (request.awaits_predecessor && queue.contains(after) && !resent.contains(after)) {
+      request.deadline_us = std::max(request.deadline_us, queue.at(after).deadline_us);
+    } else {
+      send(partition, queue, request, route, now);
+      resent.insert(sequence);
+    }
+  }
+}
+
+void Forwarder::tick(Now now) {
+  for (auto next = queues_.begin(); next != queues_.end();) {
+    const uint16_t partition = next->first;
+    review(partition, now);
+    next = queues_.upper_bound(partition);
+  }
+}
+
+}  // namespace kindred

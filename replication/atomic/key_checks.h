@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "replication/core/key_loads.h"
+#include "replication/core/shard_core.h"
+#include "replication/replica/catch_ups.h"
+
+namespace kindred {
+
+/// Reconciles single keys with a majority, for leaders. After a successful check this replica holds
+/// all that the majority held, and the majority holds all that this replica held.
+class KeyChecks {
+ public:
+  using Then = std::function<void(bool ok, Now now)>;
+  /// Whether the peer has promised the leader's term, so that it may be part of the majority.
+  using IsEligible = std::function<bool(NodeId peer)>;
+
+  KeyChecks(ShardCore& core, KeyLoads& loads, CatchUps& catch_ups)
+      : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
+
+  /// `then` may be called within this call.
+  void start(const KeyRef& key, IsEligible is_eligible, Then then, Now now);
+  /// Drops the partition's checks without calling their callbacks.
+  void cancel(uint16_t partition);
+  void on_reply(NodeId from, const FetchReply& reply, Now now);
+  void tick(Now now);
+  bool needs_tick() const { return !checks_.empty(); }
+
+ private:
+  enum class PeerState : uint8_t { kNotAsked, kAsked, kExchanging, kReconciled };
+  struct Check {
+    KeyHolder key;
+    IsEligible is_eligible;
+    Then then;
+    Digest digest = 0;
+    uint64_t deadline_us = 0;  // 0 while this replica's state is loading
+    uint64_t resend_at_us = 0;
+    std::map<NodeId, PeerState> peers;
+  };
+
+  void advance(MessageId id, Now now);
+  void ask(MessageId id, Check& check, Now now);
+  void finish(MessageId id, bool ok, Now now) { checks_.extract(id).mapped().then(ok, now); }
+
+  ShardCore& core_;
+  KeyLoads& loads_;
+  CatchUps& catch_ups_;
+  uint64_t counter_;
+  std::map<MessageId, Check> checks_;
+};
+
+}  // namespace kindred

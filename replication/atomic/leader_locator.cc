@@ -1,0 +1,162 @@
+#include "replication/atomic/leader_locator.h"
+
+#include <algorithm>
+
+#include "replication/atomic/majority.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kSearchRetryUs = 30'000;
+/// A search is abandoned when nobody has asked for its result for this long.
+constexpr uint64_t kSearchLingerUs = 500'000;
+
+}  // namespace
+
+LeaderLocator::Route LeaderLocator::known_route(uint16_t partition) {
+  const Known& known = known_[partition];
+  if (known.leader == 0 || known.epoch != core_.epoch(partition)) {
+    return {};
+  }
+  if (monitor_.watch(known.leader)) {
+    return {known.term, known.leader, known.leader};
+  }
+  return known.relay != 0 && monitor_.watch(known.relay)
+             ? Route{known.term, known.leader, known.relay}
+             : Route{};
+}
+
+LeaderLocator::Route LeaderLocator::route(uint16_t partition, Now now) {
+  const Route found = known_route(partition);
+  if (!found) {
+    verify(partition, now);
+  }
+  return found;
+}
+
+void LeaderLocator::verify(uint16_t partition, Now now) {
+  const auto [search, is_new] = searches_.try_emplace(partition);
+  search->second.wanted_us = now.mono_us;
+  if (is_new) {
+    search->second.began_us = now.mono_us;
+    ask(partition, search->second, now);
+  }
+}
+
+void LeaderLocator::invalidate(uint16_t partition, Term term) {
+  if (Known& known = known_[partition]; known.term == term) {
+    known.leader = 0;
+  }
+}
+
+void LeaderLocator::learn(uint16_t partition, Term term, NodeId leader, NodeId relay) {
+  Known& known = known_[partition];
+  const Epoch epoch = core_.epoch(partition);
+  if (term < known.term && known.epoch == epoch && known.leader != 0 &&
+      !searches_.contains(partition)) {
+    return;
+  }
+  if (searches_.erase(partition) > 0 || known.term != term) {
+    changed_.push_back(partition);
+  }
+  // A relay is kept only if it is needed now. Otherwise it would hide the leader's later death.
+  const bool needs_relay = relay != 0 && relay != core_.self && !monitor_.is_reachable(leader);
+  known = {epoch, term, leader, needs_relay ? relay : 0};
+}
+
+bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
+  if (!is_majority_up(core_, partition)) {
+    return true;
+  }
+  const auto found = searches_.find(partition);
+  if (found == searches_.end()) {
+    return false;
+  }
+  Search& search = found->second;
+  search.wanted_us = now.mono_us;
+  const uint64_t wait_us = uint64_t{core_.config.request_timeout_ms} * 1000 / 2;
+  return search.lacks_majority ||
+         (now.mono_us > search.began_us + wait_us && !known_route(partition));
+}
+
+NodeId LeaderLocator::next_to_ask(uint16_t partition, const Search& search) const {
+  for (const NodeId node : core_.holders(partition)) {
+    if (monitor_.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
+      return node;
+    }
+  }
+  return 0;
+}
+
+void LeaderLocator::ask(uint16_t partition, Search& search, Now now) {
+  search.retry_at_us = now.mono_us + kSearchRetryUs;
+  search.asked = next_to_ask(partition, search);
+  if (search.asked == 0 && !search.declined.empty()) {
+    if (std::exchange(search.is_last_resort, true)) {
+      return back_off(partition, search, now);
+    }
+    search.declined.clear();
+    search.asked = next_to_ask(partition, search);
+  }
+  if (search.asked == 0 || !is_majority_up(core_, partition)) {
+    return;
+  }
+  const Known& known = known_[partition];
+  const bool has_failed = known.leader == 0 || !monitor_.is_reachable(known.leader);
+  network_.send(search.asked, partition,
+                FindLeader{has_failed ? known.term : 0, search.is_last_resort});
+}
+
+/// No replica can become a working leader at present.
+void LeaderLocator::back_off(uint16_t partition, Search& search, Now now) {
+  search.lacks_majority = true;
+  search.asked = 0;
+  search.is_last_resort = false;
+  search.declined.clear();
+  search.retry_at_us = now.mono_us + kSearchRetryUs + core_.ports.random() % (2 * kSearchRetryUs);
+  changed_.push_back(partition);
+}
+
+void LeaderLocator::on_reply(NodeId from, uint16_t partition, const FindLeaderReply& reply,
+                             Now now) {
+  const auto found = searches_.find(partition);
+  if (found == searches_.end()) {
+    return;
+  }
+  Search& search = found->second;
+  if (reply.status == FindLeaderReply::Status::kFound) {
+    const bool can_relay = reply.relay != core_.self && monitor_.is_reachable(reply.relay);
+    if (can_relay || monitor_.is_reachable(reply.leader)) {
+      return learn(partition, reply.term, reply.leader, reply.relay);
+    }
+  }
+  if (from != search.asked) {
+    return;
+  }
+  if (search.is_last_resort && reply.status == FindLeaderReply::Status::kNoMajority) {
+    return back_off(partition, search, now);
+  }
+  // Another replica may be healthier, or may reach more voters.
+  search.declined.push_back(from);
+  ask(partition, search, now);
+}
+
+void LeaderLocator::restart_searches(Now now) {
+  for (auto& [partition, search] : searches_) {
+    search = {now.mono_us, search.wanted_us, 0, 0, {}};
+  }
+}
+
+void LeaderLocator::tick(Now now) {
+  std::erase_if(searches_, [now](const auto& one) {
+    return now.mono_us > one.second.wanted_us + kSearchLingerUs;
+  });
+  for (auto& [partition, search] : searches_) {
+    if ((search.asked != 0 && !monitor_.watch(search.asked)) || now.mono_us >= search.retry_at_us) {
+      ask(partition, search, now);
+    }
+  }
+}
+
+}  // namespace kindred

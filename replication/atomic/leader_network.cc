@@ -1,0 +1,15 @@
+#include "replication/atomic/leader_network.h"
+
+namespace kindred {
+
+void LeaderNetwork::send(NodeId to, uint16_t partition, LeaderMessageBody body,
+                         MessageId transfer) {
+  const Epoch epoch = core_.epoch(partition);
+  if (to == core_.self) {
+    local_.push_back({partition, epoch, std::move(body)});
+  } else {
+    core_.ports.send(to, LeaderMessage{transfer, epoch, core_.rounds(partition), partition, &body});
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// Sends leader messages. Messages to this node are queued, so that a leader treats local and
+/// remote requests alike and no handler runs inside another.
+class LeaderNetwork {
+ public:
+  struct Local {
+    uint16_t partition = 0;
+    Epoch epoch = 0;
+    LeaderMessageBody body;
+  };
+
+  explicit LeaderNetwork(ShardCore& core) : core_(core) {}
+
+  /// `transfer` is LeaderMessage::id.
+  void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0);
+  bool has_local() const { return !local_.empty(); }
+  std::vector<Local> take_local() { return std::exchange(local_, {}); }
+
+ private:
+  ShardCore& core_;
+  std::vector<Local> local_;
+};
+
+}  // namespace kindred

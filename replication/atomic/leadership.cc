@@ -1,0 +1,401 @@
+#include "replication/atomic/leadership.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "replication/atomic/log_replica.h"
+
+namespace kindred {
+
+namespace {
+
+/// Terms count elections, so a larger one is corrupt, and the next would overflow.
+constexpr Term kTermMax = Term{1} << 62;
+
+constexpr uint64_t kCleanupTickUs = 50'000;
+
+bool has_effects(std::span<const SharedEntry> entries) {
+  return std::ranges::any_of(entries,
+                             [](const SharedEntry& entry) { return !entry->effects.empty(); });
+}
+
+}  // namespace
+
+Leadership::Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, CatchUps& catch_ups,
+                       ExchangePartition exchange)
+    : core_(core),
+      network_(core),
+      monitor_(core, network_),
+      locator_(core, network_, monitor_),
+      forwarder_(core, network_, locator_),
+      key_checks_(core, loads, catch_ups),
+      context_{core,     loads,    replica,     catch_ups,          network_,
+               monitor_, locator_, key_checks_, std::move(exchange)} {
+  core.logs = this;
+}
+
+Leadership::~Leadership() = default;
+
+LogReplica& Leadership::open(uint16_t partition) {
+  replicas_.resize(core_.copies.size());
+  if (replicas_[partition] == nullptr) {
+    replicas_[partition] = std::make_unique<LogReplica>(context_, partition);
+  }
+  context_.wake(partition);
+  return *replicas_[partition];
+}
+
+bool Leadership::holds(uint16_t partition) const {
+  const CopyState state = core_.copies.at(partition).state;
+  return state != CopyState::kNone && state != CopyState::kDeparting;
+}
+
+/// When a keyspace gets its own N, its keys move to a partition of a new layer. Their last entries
+/// remain in the log of an earlier layer with the same slots.
+template <typename Visit>
+void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
+  if (replicas_.empty()) {
+    return;
+  }
+  const auto stride = static_cast<int>(core_.partitions().slot_partitions());
+  for (int layered = partition; layered >= 0; layered -= stride) {
+    if (const LogReplica* replica = find(static_cast<uint16_t>(layered)); replica != nullptr) {
+      visit(*replica);
+    }
+  }
+}
+
+/// The log of a new layer starts only when the entries from before the split are truncated.
+bool Leadership::awaits_split(uint16_t partition, Now now) {
+  if (const LogReplica* own = find(partition); own != nullptr && own->log().promise().term != 0) {
+    return false;
+  }
+  bool awaits = false;
+  for_each_layer(partition, [&](const LogReplica& earlier) {
+    const PartitionLog& log = earlier.log();
+    if (!earlier.is_settled() || log.entries().base().position.term != log.promise().term) {
+      locator_.verify(log.partition(), now);
+      awaits = true;
+    }
+  });
+  return awaits;
+}
+
+void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
+  const uint16_t partition = message.partition;
+  if (!core_.has_cluster() || message.body == nullptr) {
+    return;
+  }
+  if (partition >= core_.copies.size() || message.epoch > core_.epoch(partition)) {
+    core_.ports.document_wanted(from);
+  }
+  if (partition >= core_.copies.size()) {
+    return;
+  }
+  const LeaderMessageBody& body = *message.body;
+  if (const auto* request = std::get_if<ExecuteRequest>(&body)) {
+    receive_request(from, message, *request, now);
+  } else if (const auto* reply = std::get_if<ExecuteReply>(&body)) {
+    reply->requester == core_.self ? forwarder_.on_reply(partition, *reply, now)
+                                   : network_.send(reply->requester, partition, body, message.id);
+  } else if (const auto* heartbeat = std::get_if<Heartbeat>(&body)) {
+    if (!heartbeat->is_reply) {
+      network_.send(from, partition, Heartbeat{.is_reply = true});
+    }
+  } else if (message.epoch < core_.epoch(partition)) {
+    network_.send(from, partition, EpochMismatch{});
+  } else if (message.epoch == core_.epoch(partition)) {
+    if (const auto* found = std::get_if<FindLeaderReply>(&body)) {
+      locator_.on_reply(from, partition, *found, now);
+    }
+    if (holds(partition)) {
+      receive_as_replica(from, message, now);
+    }
+  }
+}
+
+void Leadership::receive_request(NodeId from, const LeaderMessage& message,
+                                 const ExecuteRequest& request, Now now) {
+  const uint16_t partition = message.partition;
+  // A status query may overtake a large request, and its answer would overtake a large reply.
+  if (request.operation == nullptr && now.mono_us < core_.patient_until_us(message.id)) {
+    return network_.send(from, partition,
+                         ExecuteReply{request.requester, request.id, request.attempt,
+                                      ExecuteReply::Status::kInProgress, nullptr});
+  }
+  if (message.epoch == core_.epoch(partition)) {
+    if (request.leader != core_.self) {
+      if (from == request.requester && monitor_.is_reachable(request.leader)) {
+        return network_.send(request.leader, partition, request, message.id);
+      }
+    } else if (LogReplica* replica = find(partition);
+               replica != nullptr && replica->on_execute(from, message.id, request, now)) {
+      return context_.wake(partition);
+    }
+  }
+  const auto status = request.operation != nullptr ? ExecuteReply::Status::kRefused
+                                                   : ExecuteReply::Status::kDeposed;
+  network_.send(from, partition,
+                ExecuteReply{request.requester, request.id, request.attempt, status, nullptr});
+}
+
+void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, Now now) {
+  const uint16_t partition = message.partition;
+  core_.see_round(partition, message.rounds.committed);
+  // Entries that were sent before the last reap round may hold what it has removed.
+  const bool is_clean = message.rounds.clean >= core_.rounds(partition).committed;
+  LogReplica& replica = open(partition);
+  replica.check_role(now);
+  const LeaderMessageBody& body = *message.body;
+  if (const auto* append = std::get_if<AppendRequest>(&body)) {
+    if (append->term < kTermMax && (is_clean || !has_effects(append->entries))) {
+      replica.on_append(from, *append, now);
+    }
+  } else if (const auto* progress = std::get_if<AppendReply>(&body)) {
+    replica.on_append_reply(from, *progress, now);
+  } else if (const auto* vote = std::get_if<VoteReply>(&body)) {
+    if (vote->promise.term < kTermMax && (is_clean || !has_effects(vote->entries))) {
+      replica.on_vote_reply(from, *vote, now);
+    }
+  } else if (const auto* found = std::get_if<FindLeaderReply>(&body)) {
+    replica.log().learn_commit(found->committed, now);
+  } else if (awaits_split(partition, now)) {
+    return;
+  } else if (const auto* search = std::get_if<FindLeader>(&body)) {
+    replica.on_find_leader(from, *search, now);
+  } else if (const auto* request = std::get_if<VoteRequest>(&body);
+             request != nullptr && request->term < kTermMax) {
+    replica.on_vote_request(from, message.id, *request, now);
+  }
+}
+
+void Leadership::on_stored(StoreToken token, bool ok) {
+  const uint16_t partition = LogContext::partition_of(token);
+  if (!ok && TableId::kind_of(token) == IdKind::kLogApply) {
+    ++core_.metrics.storage_failures;
+    core_.end_actor(partition);
+  }
+  if (LogReplica* replica = find(partition); replica != nullptr) {
+    replica->log().on_stored(token, ok);
+    active_[partition] = true;
+    if (ok) {
+      context_.wake(partition);  // A failed write is repeated at the next tick.
+    }
+  }
+}
+
+void Leadership::on_new_cluster(Now now) {
+  locator_.restart_searches(now);
+  for (const auto& replica : replicas_) {
+    if (replica != nullptr) {
+      replica->check_role(now);
+      context_.wake(replica->log().partition());
+    }
+  }
+}
+
+void Leadership::on_liveness_changed(NodeId peer, Now now) {
+  monitor_.on_liveness_changed(peer);
+  if (core_.is_up(peer)) {
+    locator_.restart_searches(now);
+  }
+  for (const auto& replica : replicas_) {
+    if (replica != nullptr && replica->leader() != nullptr) {
+      replica->leader()->followers().contact(peer);
+      context_.wake(replica->log().partition());
+    }
+  }
+}
+
+bool Leadership::restore(const KeyRef& key, const State& state) {
+  std::optional<LogRecord> record = decode_log_record(state);
+  const auto layer = static_cast<uint32_t>(key.hash >> 32);
+  if (!record || layer >= core_.partitions().layers()) {
+    return false;
+  }
+  open(core_.partitions().in_layer(key.partition, layer))
+      .log()
+      .restore(static_cast<uint32_t>(key.hash), std::move(*record));
+  return true;
+}
+
+void Leadership::wake_procedure(uint16_t partition) {
+  if (LogReplica* replica = find(partition); replica != nullptr && replica->executor() != nullptr) {
+    replica->executor()->wake_procedure();
+    context_.wake(partition);
+  }
+}
+
+void Leadership::run_replica(uint16_t partition, Now now) {
+  LogReplica* replica = find(partition);
+  if (replica == nullptr) {
+    return;
+  }
+  if (holds(partition)) {
+    replica->run(now);
+    if (replica->is_idle()) {
+      active_.erase(partition);
+    } else {
+      active_[partition] = replica->is_busy();
+    }
+    return;
+  }
+  // The new replicas have caught up with the log, or the move would not have ended.
+  replica->log().release_waiters(/*gives_up=*/true, now);
+  active_[partition] = true;
+  if (core_.takes_writes()) {
+    replica->log().erase_records();
+    replicas_[partition].reset();
+    active_.erase(partition);
+  }
+}
+
+bool Leadership::run(Now now) {
+  if (!core_.woken_tries.empty()) {
+    for (const uint64_t ticket : core_.woken_tries.take_due(now.mono_us)) {
+      const uint16_t partition = LogContext::partition_of(ticket);
+      if (LogReplica* replica = find(partition);
+          replica != nullptr && replica->executor() != nullptr) {
+        replica->executor()->release(ticket);
+        context_.wake(partition);
+      }
+    }
+  }
+  if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed()) {
+    return false;
+  }
+  for (const uint16_t partition : locator_.take_changed()) {
+    forwarder_.review(partition, now);
+  }
+  for (const LeaderNetwork::Local& local : network_.take_local()) {
+    receive(core_.self,
+            {0, local.epoch, core_.rounds(local.partition), local.partition, &local.body}, now);
+  }
+  std::vector<uint16_t> runnable = std::exchange(context_.runnable, {});
+  std::ranges::sort(runnable);
+  runnable.erase(std::unique(runnable.begin(), runnable.end()), runnable.end());
+  for (const uint16_t partition : runnable) {
+    run_replica(partition, now);
+  }
+  return true;
+}
+
+void Leadership::tick(Now now) {
+  if (!core_.has_cluster()) {
+    return;
+  }
+  monitor_.tick(now);
+  locator_.tick(now);
+  forwarder_.tick(now);
+  key_checks_.tick(now);
+  const bool cleans_up = now.mono_us >= cleanup_at_us_;
+  if (cleans_up) {
+    cleanup_at_us_ = now.mono_us + kCleanupTickUs;
+  }
+  for (const auto& [partition, is_busy] : active_) {
+    if (is_busy || cleans_up) {
+      replicas_[partition]->tick(now);
+      context_.wake(partition);
+    }
+  }
+}
+
+bool Leadership::needs_tick() const {
+  return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
+         locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick();
+}
+
+void Leadership::expire_histories(Now now) {
+  for (const auto& replica : replicas_) {
+    if (replica != nullptr) {
+      replica->log().history().expire(now);
+    }
+  }
+}
+
+bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) const {
+  return std::ranges::any_of(replicas_, [&](const std::unique_ptr<LogReplica>& replica) {
+    if (replica == nullptr) {
+      return false;
+    }
+    bool is_found = replica->executor() != nullptr && replica->executor()->uses_any(matches);
+    replica->log().for_each_unapplied([&](const LogEntry& entry) {
+      for (const KeyEffect& effect : entry.effects) {
+        is_found = is_found || matches(effect.key.ref());
+      }
+    });
+    return is_found;
+  });
+}
+
+PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
+  Pending found;
+  for_each_layer(partition, [&](const LogReplica& replica) {
+    if (!found && !KINDRED_BUG(get_ignores_pending)) {
+      found = {replica.log().partition(), replica.pending(key)};
+    }
+  });
+  return found;
+}
+
+void Leadership::wait(const Pending& entries, Then then) {
+  open(entries.partition).log().wait(entries.through, std::move(then));
+}
+
+bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
+  bool is_found = false;
+  for_each_layer(key.partition, [&](const LogReplica& replica) {
+    is_found = replica.log().merge_stranded(key, state) || is_found;
+  });
+  return is_found;
+}
+
+void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
+  for_each_layer(key.partition,
+                 [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
+}
+
+void Leadership::on_key_changed(const KeyRef& key) {
+  if (LogReplica* replica = find(key.partition);
+      replica != nullptr && replica->executor() != nullptr) {
+    replica->executor()->working_set().on_key_changed(key);
+  }
+}
+
+bool Leadership::may_apply(const KeyRef& key) const {
+  bool is_found = false;
+  for_each_layer(key.partition, [&](const LogReplica& replica) {
+    is_found = is_found || replica.log().may_apply(key);
+  });
+  LogReplica* own = find(key.partition);
+  const WorkingKey* used = own != nullptr && own->executor() != nullptr
+                               ? own->executor()->working_set().find(key)
+                               : nullptr;
+  return is_found || (used != nullptr && (used->is_in_batch || used->is_locked));
+}
+
+bool Leadership::bootstrap_position(uint16_t partition, LogPosition* position, Now now) {
+  if (KINDRED_BUG(bootstrap_ignores_log)) {
+    return true;
+  }
+  if (const LogReplica* replica = find(partition); replica != nullptr) {
+    if (!replica->is_settled()) {
+      locator_.verify(partition, now);
+      return false;
+    }
+    *position = replica->log().entries().committed();
+  }
+  return !awaits_split(partition, now);
+}
+
+bool Leadership::has_reached(uint16_t partition, const LogPosition& position, Now now) {
+  const LogReplica* replica = find(partition);
+  if ((replica != nullptr ? replica->log().store().durable_last() : LogPosition{}) >= position) {
+    return true;
+  }
+  locator_.verify(partition, now);
+  return false;
+}
+
+}  // namespace kindred

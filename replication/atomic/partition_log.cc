@@ -1,0 +1,256 @@
+#include "replication/atomic/partition_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/leader_locator.h"
+#include "replication/ring/invariant.h"
+
+namespace kindred {
+
+namespace {
+
+/// A replica whose disk is further behind than this stops taking entries, and is repaired later.
+constexpr size_t kLogBacklogMax = 512;
+
+}  // namespace
+
+bool PartitionLog::is_recovering() const {
+  return context_.core.copies.at(partition_).state == CopyState::kFilling;
+}
+
+bool PartitionLog::is_writable() const {
+  return context_.core.takes_writes() && context_.core.copies.at(partition_).empties_to == 0 &&
+         store_.pending_writes() < kLogBacklogMax;
+}
+
+bool PartitionLog::can_execute() const {
+  return is_writable() && context_.core.serves(partition_) && context_.core.knows_time;
+}
+
+bool PartitionLog::is_suitable_leader() const {
+  return can_execute() && !is_disk_stalled_ && !context_.core.yields && !context_.core.draining;
+}
+
+LogIndex PartitionLog::stored() const {
+  const LogPosition durable = store_.durable_last();
+  return entries_.contains(durable) ? durable.index : 0;
+}
+
+LogIndex PartitionLog::applied() const {
+  return applier_.first_unapplied().value_or(entries_.committed().index + 1) - 1;
+}
+
+LogIndex PartitionLog::durably_applied() const {
+  return applier_.first_undurable().value_or(entries_.committed().index + 1) - 1;
+}
+
+void PartitionLog::restore(uint32_t slot, LogRecord record) {
+  // The leader may have counted on this replica to remember the replies of any entry it stored.
+  history_.forget(record.base.horizon);
+  if (record.entry != nullptr) {
+    history_.forget(horizon_of(*record.entry));
+  }
+  entries_ = store_.restore(slot, std::move(record));
+  promise_ = store_.durable_promise();
+}
+
+void PartitionLog::make_promise(Term term, NodeId leader) {
+  require(term >= promise_.term || KINDRED_BUG(older_term_accepted),
+          "a replica never returns to an earlier term");
+  promise_ = {term, leader, context_.core.epoch(partition_)};
+}
+
+void PartitionLog::append(SharedEntry entry) {
+  require(entry->position.term <= promise_.term, "a log holds no entry of an unpromised term");
+  if (KINDRED_BUG(applied_before_commit)) {
+    applier_.push(entry);
+  }
+  entries_.append(std::move(entry));
+}
+
+void PartitionLog::commit_through(LogIndex index, Now now) {
+  while (entries_.committed().index < index) {
+    const SharedEntry& entry = entries_.commit_next();
+    history_.add(entry->replies, entry->observed_sets, now);
+    applier_.push(entry);
+  }
+}
+
+void PartitionLog::learn_commit(const LogPosition& committed, Now now) {
+  committed_term_ = std::max(committed_term_, committed.term);
+  if (entries_.contains(committed)) {
+    commit_through(committed.index, now);
+  } else if (committed.term == entries_.last().term && committed > entries_.last()) {
+    commit_through(entries_.last().index, now);
+  }
+}
+
+/// Whether the other log lacks an entry that is committed here. That happens only after a majority
+/// has lost data, for example by a forced removal or a restore.
+bool PartitionLog::contradicts(const AppendRequest& other) const {
+  const LogPosition committed = entries_.committed();
+  const auto conflicts = [&](const LogPosition& position) {
+    return position.index >= entries_.base().position.index && position.index <= committed.index &&
+           !entries_.contains(position);
+  };
+  return (committed.term != other.term &&
+          (committed.index > other.inherited.index || committed.term > other.inherited.term)) ||
+         conflicts(other.base.position) || conflicts(other.previous) ||
+         std::ranges::any_of(other.entries,
+                             [&](const SharedEntry& entry) { return conflicts(entry->position); });
+}
+
+void PartitionLog::start_from(const LogBase& base) {
+  history_.forget(entries_.base().horizon);
+  history_.forget(base.horizon);
+  applier_.skip_through(entries_.last().index);
+  entries_ = ReplicatedLog(base);
+  has_gap_ = true;
+}
+
+void PartitionLog::advance_base(const AppendRequest& other, Now now) {
+  const LogPosition& base = other.base.position;
+  if (base.index <= entries_.base().position.index) {
+    return;
+  }
+  learn_commit(base, now);
+  if (entries_.contains(base)) {
+    // This replica may have counted towards a W above the majority, so it keeps what its store
+    // lacks.
+    const bool is_backlogged = applier_.size() > kLogBacklogMax;
+    return entries_.truncate_through(is_backlogged ? base.index
+                                                   : std::min(base.index, durably_applied()));
+  }
+  if (other.inherited.index <= base.index) {
+    learn_commit(other.inherited, now);
+  }
+  // A replica that merely lagged was not counted for the skipped entries, so any majority includes
+  // another one that remembers their replies. That does not hold for a new or a wiped replica.
+  if (entries_.last().index == 0 || !context_.core.serves(partition_)) {
+    history_.forget(other.base.horizon);
+  }
+  entries_ = ReplicatedLog(other.base);
+  has_gap_ = true;
+}
+
+std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now) {
+  advance_base(other, now);
+  if (contradicts(other)) {
+    start_from(other.base);
+  }
+  const LogIndex base = entries_.base().position.index;
+  if (other.previous.index >= base && !entries_.contains(other.previous)) {
+    return std::nullopt;
+  }
+  for (const SharedEntry& entry : other.entries) {
+    if (entry->position.index > base && !entries_.contains(entry->position)) {
+      entries_.discard_from(entry->position.index);
+      append(entry);
+    }
+  }
+  const LogIndex equal = other.previous.index + other.entries.size();
+  commit_through(std::min(other.committed, equal), now);
+  return std::max(equal, entries_.committed().index);
+}
+
+void PartitionLog::apply(Now now) {
+  const ShardCore& core = context_.core;
+  if (core.copies.at(partition_).empties_to != 0 && (!entries_.empty() || applier_.size() > 0)) {
+    start_from({});  // The entries may hold data that the other replicas have reaped since.
+  }
+  if (applier_.size() > kLogBacklogMax) {
+    has_gap_ = applier_.skip_through(entries_.base().position.index) || has_gap_;
+  }
+  applier_.run(promise_.leader, now);
+}
+
+void PartitionLog::save() {
+  if (context_.core.takes_writes()) {
+    store_.save(entries_, promise_);
+  }
+}
+
+void PartitionLog::watch_disk(Now now) {
+  const ShardCore& core = context_.core;
+  const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
+  if (std::exchange(oldest_disk_work_, oldest) != oldest ||
+      (oldest.first == 0 && oldest.second == 0) || !core.long_loads.empty() ||
+      now.mono_us < core.patient_until_us(LargeRecordPorts::kAnyKey)) {
+    disk_progress_us_ = now.mono_us;
+  }
+  is_disk_stalled_ = now.mono_us > disk_progress_us_ + context_.request_timeout_us() / 4;
+}
+
+void PartitionLog::on_stored(StoreToken token, bool ok) {
+  is_disk_stalled_ = is_disk_stalled_ && !ok;
+  if (TableId::kind_of(token) == IdKind::kLog) {
+    store_.on_stored(token, ok);
+  } else {
+    applier_.on_stored(token, ok);
+  }
+}
+
+bool PartitionLog::may_apply(const KeyRef& key) const {
+  bool is_found = store_.holds(key);
+  const auto search = [&](const LogEntry& entry) {
+    is_found = is_found || find_effect(entry, key) != nullptr;
+  };
+  applier_.for_each(search);
+  for_each_unapplied(search);
+  return is_found;
+}
+
+void PartitionLog::wait(LogIndex through, PartitionLogs::Then then) {
+  waiters_.push_back({through, std::move(then)});
+}
+
+/// Whether a later leader, which cannot reach this replica, has decided its remaining entries.
+/// Every read quorum includes a replica that knows the decision.
+bool PartitionLog::is_cut_off(Now now) const {
+  if (committed_term_ <= entries_.last().term) {
+    return false;
+  }
+  const LeaderLocator::Route route = context_.locator.route(partition_, now);
+  return route.next_hop != route.leader;
+}
+
+void PartitionLog::release_waiters(bool gives_up, Now now) {
+  const LogIndex committed = entries_.committed().index;
+  const LogIndex readable = context_.core.takes_writes() ? applied() : committed;
+  const LogIndex last = is_cut_off(now) ? committed : entries_.last().index;
+  // Waiters outlive the deadlines of their requests, so a hung disk would let them pile up.
+  const bool releases_all = (gives_up && readable == committed) ||
+                            waiters_.size() > context_.core.config.operations_max ||
+                            !context_.core.cluster().holds(partition_, context_.core.self);
+  for (Waiter& waiter : std::exchange(waiters_, {})) {
+    const bool is_decided = std::min(waiter.through, last) <= readable;
+    if (is_decided || releases_all) {
+      waiter.then(is_decided, now);
+    } else {
+      waiters_.push_back(std::move(waiter));
+    }
+  }
+}
+
+bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
+  bool is_found = false;
+  applier_.for_each([&](const LogEntry& entry) {
+    const KeyEffect* effect = find_effect(entry, key);
+    is_found = is_found || effect != nullptr;
+    if (State written; effect != nullptr && state != nullptr &&
+                       context_.core.ports.decode(key, effect->record.bytes(), &written)) {
+      context_.core.filter(key, written);
+      *state = merge(*state, written);
+      state->own();
+    }
+  });
+  return is_found;
+}
+
+bool PartitionLog::is_idle() const {
+  return entries_.empty() && applier_.size() == 0 && store_.is_idle() && waiters_.empty() &&
+         !is_disk_stalled_;
+}
+
+}  // namespace kindred

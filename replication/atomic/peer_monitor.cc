@@ -1,0 +1,82 @@
+#include "replication/atomic/peer_monitor.h"
+
+#include <algorithm>
+
+#include "replication/atomic/progress_ids.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kHeartbeatIntervalUs = 25'000;
+/// A longer gap between ticks means that this node was stalled, which says nothing about its peers.
+constexpr uint64_t kListenedPerTickUsMax = 15'000;
+constexpr uint8_t kWatchedTicks = 3;
+constexpr uint64_t kLearnedPauseUsMax = 2'000'000;
+/// The timeout while very large records are in progress. A new leader would repeat that work.
+constexpr uint64_t kBusyTimeoutUs = 1'500'000;
+
+}  // namespace
+
+/// The peer was slow but alive. Without a longer timeout, a slow link or one expensive command
+/// would depose one leader after another.
+void PeerMonitor::extend_timeout(Peer& peer, Now now) {
+  const uint64_t pause_us = std::min(peer.silent_us, kLearnedPauseUsMax);
+  if (2 * pause_us >= peer.timeout_us || now.mono_us + 4 * pause_us > peer.extended_until_us) {
+    peer.timeout_us = 2 * pause_us;
+    peer.extended_until_us = now.mono_us + 3 * pause_us + 10 * kTimeoutUs;
+  }
+}
+
+bool PeerMonitor::is_reachable(NodeId node) const {
+  const auto peer = peers_.find(node);
+  return core_.is_up(node) && (peer == peers_.end() || !peer->second.has_timed_out());
+}
+
+bool PeerMonitor::watch(NodeId node) {
+  if (node != core_.self && core_.is_up(node)) {
+    peers_[node].watched_ticks = kWatchedTicks;
+  }
+  return is_reachable(node);
+}
+
+bool PeerMonitor::was_heard_recently(NodeId node, Now now) const {
+  const auto peer = peers_.find(node);
+  return core_.is_up(node) && peer != peers_.end() && peer->second.heard_us != 0 &&
+         now.mono_us < peer->second.heard_us + peer->second.timeout_us - kHeartbeatIntervalUs;
+}
+
+void PeerMonitor::tick(Now now) {
+  const uint64_t listened_us = std::min(now.mono_us - tick_us_, kListenedPerTickUsMax);
+  tick_us_ = now.mono_us;
+  const uint64_t busy_us = core_.large.moved_us(kVeryLargeProgressId);
+  const uint64_t busy_until_us = busy_us == 0 ? 0 : busy_us + 2 * kBusyTimeoutUs;
+  for (auto& [node, peer] : peers_) {
+    if (now.mono_us > peer.extended_until_us && peer.silent_us == 0) {
+      peer.timeout_us = kTimeoutUs;
+    }
+    if (now.mono_us < busy_until_us && !peer.has_timed_out()) {
+      peer.timeout_us = std::max(peer.timeout_us, kBusyTimeoutUs);
+      peer.extended_until_us = std::max(peer.extended_until_us, busy_until_us);
+    }
+    const bool is_awaited = peer.watched_ticks > 0 || peer.has_timed_out();
+    peer.watched_ticks -= peer.watched_ticks > 0 ? 1 : 0;
+    if (!is_awaited || !core_.is_up(node) || core_.cluster().find_member(node) == nullptr) {
+      peer.silent_us = 0;
+      continue;
+    }
+    peer.silent_us += std::min(listened_us, now.mono_us - peer.heard_us);
+    if (peer.silent_us >= kHeartbeatIntervalUs &&
+        now.mono_us >= peer.heartbeat_us + kHeartbeatIntervalUs) {
+      peer.heartbeat_us = now.mono_us;
+      // The reply is routed by its partition, and this one belongs to this shard.
+      network_.send(node, core_.config.shard_index, Heartbeat{});
+    }
+  }
+}
+
+bool PeerMonitor::needs_tick() const {
+  return std::ranges::any_of(peers_, [](const auto& one) { return one.second.silent_us != 0; });
+}
+
+}  // namespace kindred

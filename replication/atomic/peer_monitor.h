@@ -1,0 +1,61 @@
+#pragma once
+
+#include <boost/container/flat_map.hpp>
+#include <cstdint>
+
+#include "replication/atomic/leader_network.h"
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// Detects unresponsive peers long before membership marks them down. It sends heartbeats only to
+/// peers that somebody is waiting for. Its verdicts affect availability, never safety.
+class PeerMonitor {
+ public:
+  static constexpr uint64_t kTimeoutUs = 100'000;
+
+  PeerMonitor(ShardCore& core, LeaderNetwork& network) : core_(core), network_(network) {}
+
+  /// Any message counts as a sign of life.
+  void on_message(NodeId from, Now now) {
+    Peer& peer = peers_[from];
+    if (peer.silent_us > kTimeoutUs / 2) [[unlikely]] {
+      extend_timeout(peer, now);
+    }
+    peer.silent_us = 0;
+    peer.heard_us = now.mono_us;
+  }
+  void on_liveness_changed(NodeId node) { peers_.erase(node); }
+
+  /// Whether the node is up and has not timed out.
+  bool is_reachable(NodeId node) const;
+  /// The same for a caller that waits for the node. The timeout runs while this is called each
+  /// tick.
+  bool watch(NodeId node);
+  /// Whether the node sent something so recently that nobody should have timed it out.
+  bool was_heard_recently(NodeId node, Now now) const;
+
+  void tick(Now now);
+  bool needs_tick() const;
+
+ private:
+  struct Peer {
+    uint64_t heard_us = 0;
+    uint64_t silent_us = 0;  // how long this node has listened for it in vain
+    uint64_t heartbeat_us = 0;
+    uint64_t timeout_us = kTimeoutUs;
+    uint64_t extended_until_us = 0;
+    uint8_t watched_ticks = 0;  // the timeout runs for so many more
+
+    bool has_timed_out() const { return silent_us >= timeout_us; }
+  };
+
+  static void extend_timeout(Peer& peer, Now now);
+
+  ShardCore& core_;
+  LeaderNetwork& network_;
+  boost::container::flat_map<NodeId, Peer> peers_;
+  uint64_t tick_us_ = 0;
+};
+
+}  // namespace kindred

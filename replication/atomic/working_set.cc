@@ -1,0 +1,268 @@
+#include "replication/atomic/working_set.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/majority.h"
+#include "replication/ring/invariant.h"
+
+namespace kindred {
+
+namespace {
+
+/// Up to this size, sending an unsure key with the entry costs less than checking it first.
+constexpr uint64_t kCarriedBytesMax = 4096;
+constexpr uint64_t kEvictionIntervalUs = 100'000;
+constexpr size_t kKeysPerQueuedRequest = 16;
+constexpr uint64_t kMergeRetryUs = 200'000;
+
+/// Whether a key of the open batch has changed, or has to be carried to a majority.
+bool needs_effect(const WorkingKey& key) {
+  return key.is_unsure || key.base.head().context != key.current.head().context;
+}
+
+}  // namespace
+
+WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised)
+    : context_(context),
+      log_(log),
+      has_promised_(std::move(has_promised)),
+      actor_(log_actor_of(context.core.copies.at(log.partition()).actor)),
+      merges_missing_(Majority(context.core, log.partition())
+                          .size_for(context.core.copies_of(log.partition())) -
+                      1) {
+  if (KINDRED_BUG(leader_skips_quorum_read)) {
+    merges_missing_ = 0;
+  }
+}
+
+const WorkingKey* WorkingSet::find(const KeyRef& key) const {
+  for (auto [one, end] = keys_.equal_range(key.hash); one != end; ++one) {
+    if (one->second.name.ref().key == key.key) {
+      return &one->second;
+    }
+  }
+  return nullptr;
+}
+
+bool WorkingSet::has_unapplied_effects(const WorkingKey& key) const {
+  return key.is_in_batch || key.logged_in > log_.applied();
+}
+
+WorkingKey* WorkingSet::acquire(const KeyRef& name, Use use, Now now) {
+  WorkingKey* key = find_mutable(name);
+  if (key == nullptr) {
+    key = &keys_.emplace(std::piecewise_construct, std::tuple(name.hash), std::tuple())->second;
+    key->name.assign(name);
+    merges_missing_ == 0 ? load(*key, now) : check_and_load(*key, now);
+  }
+  key->was_used = true;
+  if (key->phase == WorkingKey::Phase::kReady && key->is_stale) {
+    // The store merges the outside write with this leader's effects, so it must have them first.
+    if (key->is_locked || has_unapplied_effects(*key)) {
+      return nullptr;
+    }
+    load(*key, now);
+  }
+  if (key->phase == WorkingKey::Phase::kReady && use == Use::kAtomic && key->is_unsure &&
+      !key->is_checked && !key->is_locked && !has_unapplied_effects(*key) &&
+      key->current.value_bytes() > kCarriedBytesMax) {
+    check_and_load(*key, now);
+  }
+  return key->phase == WorkingKey::Phase::kLoading ? nullptr : key;
+}
+
+void WorkingSet::check(const KeyRef& key, KeyChecks::Then then, Now now) {
+  context_.key_checks.start(key, has_promised_, std::move(then), now);
+}
+
+void WorkingSet::check_and_load(WorkingKey& key, Now now) {
+  key.phase = WorkingKey::Phase::kLoading;
+  const auto then = [this, &key](bool ok, Now later) {
+    key.is_checked = ok;
+    key.phase = WorkingKey::Phase::kFailed;
+    ok ? load(key, later) : context_.wake(log_.partition());
+  };
+  check(key.name.ref(), then, now);
+}
+
+void WorkingSet::load(WorkingKey& key, Now now) {
+  require(!has_unapplied_effects(key), "a key is loaded only when the store has all its effects");
+  key.phase = WorkingKey::Phase::kLoading;
+  const KeyRef name = key.name.ref();
+  const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<HeldKey> held, Now) {
+    key.phase = WorkingKey::Phase::kFailed;
+    if (status == LoadStatus::kLoaded && log_.can_execute()) {
+      take_loaded(key, held.front());
+    }
+    context_.wake(log_.partition());
+  };
+  context_.loads.load({&name, 1}, now, guard_(then));
+}
+
+/// If so, the entry that wrote it has brought to a majority all that it was computed from.
+bool WorkingSet::is_last_written_here(const State& head) const {
+  return head.context.stamp_of(actor_) == head.highest_stamp() &&
+         std::ranges::none_of(head.siblings, [this](const Sibling& sibling) {
+           return sibling.type == kTypeString && sibling.dot.actor != actor_;
+         });
+}
+
+void WorkingSet::take_loaded(WorkingKey& key, HeldKey& held) const {
+  const bool has_changed = std::exchange(key.is_stale, false);
+  const bool is_foreign =
+      !held.state.never_written() && (has_changed || !is_last_written_here(held.state));
+  // Only leaderless writes change a large collection outside the log, so one check is enough.
+  const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
+  key.is_unsure = is_foreign && !is_at_majority && !KINDRED_BUG(unsure_reads_not_carried);
+  key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
+  held.state.own();
+  key.current = held.large != nullptr ? StagedKey(*held.large) : StagedKey(std::move(held.state));
+  key.phase = WorkingKey::Phase::kReady;
+}
+
+void WorkingSet::on_key_changed(const KeyRef& name) {
+  if (WorkingKey* key = find_mutable(name); key != nullptr && !KINDRED_BUG(stale_working_key)) {
+    key->is_stale = true;
+  }
+}
+
+void WorkingSet::note_read(WorkingKey& key) {
+  if (!key.unobserved_set.is_zero()) {
+    observed_sets_.push_back(std::exchange(key.unobserved_set, {}));
+  }
+  if (key.is_unsure) {
+    note_write(key);
+  }
+  key.is_checked = false;
+}
+
+void WorkingSet::note_write(WorkingKey& key) {
+  require(key.phase == WorkingKey::Phase::kReady, "only a loaded key is written");
+  key.unobserved_set = {};
+  if (!std::exchange(key.is_in_batch, true)) {
+    key.base = key.current;
+    batch_.push_back(&key);
+  }
+}
+
+bool WorkingSet::has_observed(const Dot& set) const {
+  bool is_found = log_.history().has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
+  log_.for_each_unapplied([&](const LogEntry& entry) {
+    is_found = is_found || std::ranges::count(entry.observed_sets, set) > 0;
+  });
+  return is_found;
+}
+
+OutcomeCode WorkingSet::size_error(size_t bytes) const {
+  ShardCore& core = context_.core;
+  const OutcomeCode error = core.size_error(bytes);
+  // The disk holds the value twice until the log is truncated.
+  return error == OutcomeCode::kOk && bytes >= kLargeValueBytes &&
+                 !core.large.has_room_for(2 * bytes)
+             ? OutcomeCode::kNoRoomForRecord
+             : error;
+}
+
+bool WorkingSet::encode_effects() {
+  if (is_sealing()) {
+    return !is_encoding_;
+  }
+  ShardCore& core = context_.core;
+  std::ranges::sort(batch_, {}, [](const WorkingKey* key) { return key->name.hash(); });
+  effects_.emplace().reserve(batch_.size());
+  std::vector<LargeEffect> large;
+  size_t bytes = 0;
+  for (const WorkingKey* key : batch_) {
+    if (!needs_effect(*key)) {
+      continue;
+    }
+    StagedEffect effect = key->is_unsure ? StagedEffect{key->current.full_state(), {}, 0}
+                                         : key->current.effect_since(key->base, actor_);
+    effects_->push_back({key->name, {}, key->current.highest_dot(), effect.through, effect.after});
+    bytes += value_bytes(effect.state) + effect.state.siblings.size() * sizeof(Sibling);
+    if (bytes >= kAsideBytesMin && core.large.runs_aside()) {
+      large.push_back({effects_->size() - 1, key->name.hash(), std::move(effect.state)});
+    } else {
+      effects_->back().record = core.encode_to_keep(key->name.ref(), effect.state);
+    }
+  }
+  if (!large.empty()) {
+    encode_in_background(std::move(large), bytes);
+  }
+  return !is_encoding_;
+}
+
+void WorkingSet::encode_in_background(std::vector<LargeEffect> effects, size_t bytes) {
+  is_encoding_ = true;
+  const auto shared = std::make_shared<std::vector<LargeEffect>>(std::move(effects));
+  LargeRecordPorts::Aside work;
+  work.key_hash = shared->front().key_hash;
+  work.bytes = bytes;
+  work.compute = [shared](const auto& make_record) {
+    for (LargeEffect& effect : *shared) {
+      effect.record = make_record(effect.key_hash, std::exchange(effect.state, {}));
+    }
+  };
+  work.then = guard_([this, shared](Now) {
+    for (LargeEffect& effect : *shared) {
+      (*effects_)[effect.index].record = std::move(effect.record);
+    }
+    is_encoding_ = false;
+    context_.wake(log_.partition());
+  });
+  context_.core.large.run_aside(std::move(work));
+}
+
+void WorkingSet::seal(LogEntry* entry) {
+  require(is_sealing() && !is_encoding_, "a batch is sealed after its effects are encoded");
+  entry->observed_sets = std::exchange(observed_sets_, {});
+  entry->effects = *std::exchange(effects_, std::nullopt);
+  for (WorkingKey* key : batch_) {
+    key->logged_in = needs_effect(*key) ? entry->position.index : key->logged_in;
+    key->base = {};
+    key->is_in_batch = key->is_unsure = false;
+  }
+  batch_.clear();
+}
+
+void WorkingSet::merge_partition(Now now) {
+  if (merges_missing_ == 0) {
+    return;
+  }
+  for (const NodeId peer : context_.core.others_up(log_.partition())) {
+    PeerMerge& merge = merges_[peer];
+    if (merge.is_running || merge.is_done || now.mono_us < merge.retry_at_us ||
+        !has_promised_(peer)) {
+      continue;
+    }
+    merge = {.is_running = true, .retry_at_us = now.mono_us + kMergeRetryUs};
+    context_.exchange(log_.partition(), peer, now, guard_([this, &merge](bool ok) {
+                        merge.is_running = false;
+                        merge.is_done = ok;
+                        merges_missing_ -= ok && merges_missing_ > 0 ? 1 : 0;
+                      }));
+  }
+}
+
+bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matches) const {
+  return std::ranges::any_of(keys_, [&](const auto& one) {
+    return (one.second.is_in_batch || one.second.is_locked) && matches(one.second.name.ref());
+  });
+}
+
+void WorkingSet::tick(Now now, size_t queued) {
+  if (now.mono_us < evict_at_us_) {
+    return;
+  }
+  evict_at_us_ = now.mono_us + kEvictionIntervalUs;
+  const bool keeps_all = keys_.size() <= kKeysPerQueuedRequest * queued;
+  for (auto one = keys_.begin(); one != keys_.end();) {
+    WorkingKey& key = one->second;
+    const bool is_needed = std::exchange(key.was_used, false) || keeps_all || key.is_locked ||
+                           key.phase == WorkingKey::Phase::kLoading || has_unapplied_effects(key);
+    one = is_needed && key.phase != WorkingKey::Phase::kFailed ? std::next(one) : keys_.erase(one);
+  }
+}
+
+}  // namespace kindred

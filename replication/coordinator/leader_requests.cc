@@ -1,0 +1,188 @@
+#include "replication/coordinator/leader_requests.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "replication/atomic/majority.h"
+
+namespace kindred {
+
+namespace {
+
+/// Pipelined requests of a partition wait for each other, which is cheap while other partitions
+/// keep the disks busy. If so many of them arrive within so few requests, one batch at the leader
+/// is faster.
+constexpr size_t kLongRunRequests = 4;
+constexpr uint64_t kLongRunSpan = 32;
+constexpr uint64_t kRecentWriteMs = 100;
+
+uint8_t write_replicas(const QuorumRule& rule) {
+  return std::max({rule.needed, rule.primary, rule.durable});
+}
+
+}  // namespace
+
+bool fall_back(ShardCore& core, CoordinatedOp& op) {
+  if (!core.config.quorum.is_sloppy && asks_for_majority(core, op)) {
+    return false;
+  }
+  core.metrics.leaderless_requests += std::exchange(op.is_leaderless, true) ? 0 : 1;
+  return true;
+}
+
+Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& op,
+                                    const Operation& operation) {
+  Forwarder::Submission submission;
+  submission.message.operation = std::make_shared<const OwnedOperation>(operation);
+  submission.deadline_us = op.deadline_us;
+  submission.may_fall_back = op.kind != OpKind::kModify || op.goes_on_in_cuts;
+  if (op.kind != OpKind::kRead) {
+    const uint16_t partition = op.key.partition();
+    const bool is_moving = core.is_moving(partition);
+    const uint8_t replicas = std::max(write_replicas(op.quorum.write),
+                                      is_moving ? write_replicas(op.quorum.write_new) : uint8_t{0});
+    submission.message.replicas =
+        is_moving || replicas > core.copies_of(partition) / 2 + 1 ? replicas : 0;
+    submission.message.synced = op.quorum.write.durable;
+  }
+  return submission;
+}
+
+uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
+  const uint16_t partition = op.key.partition();
+  const size_t majority = Majority(core_, partition).size_for(core_.copies_of(partition));
+  return std::max(static_cast<uint8_t>(majority), write_replicas(op.quorum.write));
+}
+
+bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
+  const uint16_t partition = op.key.partition();
+  if (op.kind == OpKind::kModify) {
+    return node == core_.self;
+  }
+  // In these cases no SET is handed to a leader, where it could end up after the one behind it.
+  // Another coordinator may reach a majority that this node does not.
+  const bool is_lone =
+      node == core_.self && core_.copies_of(partition) == 1 && !core_.is_moving(partition);
+  return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
+                                     (node == core_.self && !is_majority_up(core_, partition)));
+}
+
+bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
+  bool must_wait = op.kind != OpKind::kRead && !may_overlap(op, core_.self);
+  size_t length = 0;
+  for (const CoordinatedOp* one = &op;
+       one != nullptr && length < kLongRunRequests && one->arrival - op.arrival < kLongRunSpan;
+       one = one->line.behind) {
+    must_wait = must_wait || one->kind != op.kind;
+    ++length;
+  }
+  return length == kLongRunRequests && must_wait && asks_for_majority(core_, op);
+}
+
+bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& operation, Now now) {
+  if (op.kind == OpKind::kModify || op.needs_leader) {
+    return true;
+  }
+  if ((op.kind != OpKind::kRead && op.kind != OpKind::kSet) || !op.spec.as_configured() ||
+      operation.value.size() >= kLargeValueBytes) {
+    return false;
+  }
+  if (op.kind == OpKind::kRead && op.quorum.read.needed > 1 && !asks_for_majority(core_, op)) {
+    return false;  // The leader may lack a write that a minority has acknowledged.
+  }
+  if (op.line.before != nullptr ? op.line.before->line.runs_at == LinePlace::kLeader
+                                : starts_long_run(op)) {
+    return true;
+  }
+  // While a large collection is being written, its replicas differ for every quorum read.
+  const Collection* large = core_.large_keys.find(op.key.ref());
+  return large != nullptr && op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
+         asks_for_majority(core_, op) &&
+         stamp_unix_ms(large->head().highest_stamp()) + kRecentWriteMs >= now.cluster_ms;
+}
+
+bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
+  const uint16_t partition = op.key.partition();
+  const bool has_replicas =
+      op.kind == OpKind::kRead ||
+      (core_.old_owners_up(partition) >= write_replicas(op.quorum.write) &&
+       (!core_.is_moving(partition) ||
+        core_.new_owners_up(partition) >= write_replicas(op.quorum.write_new)));
+  if (!has_replicas || op.is_leaderless || op.origin.as_fallback) {
+    return false;
+  }
+  // A request that cannot fall back waits for an election, unless there is a better error to
+  // report.
+  const bool waits = op.kind == OpKind::kModify && !op.goes_on_in_cuts && core_.takes_writes();
+  return waits ? is_majority_up(core_, partition)
+               : !leadership_.locator().is_leaderless(partition, now);
+}
+
+void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now now) {
+  ++(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
+  op.stage = CoordinatedOp::Stage::kAtLeader;
+  op.keep(operation);
+  Forwarder::Submission submission = submission_of(core_, op, op.operation);
+  submission.message.after = op.line.before != nullptr ? op.line.before->leader_sequence : 0;
+  submission.then = [this, id = op.id](Forwarder::Result result, const Outcome* outcome,
+                                       Now later) {
+    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+      on_result(*waiting, result, outcome, later);
+    }
+  };
+  op.leader_sequence = leadership_.forwarder().submit(std::move(submission), now);
+}
+
+Stamp LeaderRequests::fence_for(const CoordinatedOp& op, Now now) {
+  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
+  const bool is_fenced = (keyspace == nullptr || keyspace->has_registers) &&
+                         op.operation.value.size() < kLargeValueBytes &&
+                         asks_for_majority(core_, op) && is_available(op, now);
+  return is_fenced ? std::max(stamp_at_ms(now.cluster_ms), core_.clock.highest()) + kFenceWindow
+                   : 0;
+}
+
+void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
+  ++core_.metrics.restamped_writes;
+  op.stage = CoordinatedOp::Stage::kAtLeader;
+  op.operation.integer = static_cast<int64_t>(highest);
+  Forwarder::Submission submission = submission_of(core_, op, op.operation);
+  submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
+  submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;
+  submission.then = [this, id = op.id](Forwarder::Result result, const Outcome* outcome,
+                                       Now later) {
+    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+      const bool is_written = result == Forwarder::Result::kDone && outcome->applied;
+      on_result(*waiting, is_written ? result : Forwarder::Result::kUnknown, outcome, later);
+    }
+  };
+  leadership_.forwarder().submit(std::move(submission), now);
+}
+
+void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome,
+                               Now now) {
+  using Result = Forwarder::Result;
+  if (result == Result::kDone) {
+    return requests_.end(op, Outcome(*outcome), now);
+  }
+  // A read can be repeated unless it would then see a later write of its own pipeline.
+  const bool is_repeatable = op.kind == OpKind::kRead && !op.line.is_overtaken &&
+                             (op.line.behind == nullptr || !op.line.behind->line.is_under_way());
+  if ((result == Result::kReturned || is_repeatable) && now.mono_us < op.deadline_us) {
+    requests_.lines().take_back(op);
+    return place_again_(op, now);
+  }
+  Outcome error = failure(op.kind == OpKind::kRead     ? OutcomeCode::kNoQuorumRead
+                          : result == Result::kUnknown ? OutcomeCode::kNoQuorumWrite
+                                                       : OutcomeCode::kNoReplicas);
+  error.needed = replicas_needed(op);
+  if (error.code == OutcomeCode::kNoReplicas) {
+    error.seen = std::min<uint8_t>(core_.owners_up(op.key.partition()), error.needed - 1);
+    requests_.lines().take_back(op);
+  }
+  ++core_.metrics.quorum_failures;
+  requests_.end(op, std::move(error), now);
+}
+
+}  // namespace kindred

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <functional>
+
+#include "replication/atomic/leadership.h"
+#include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/leader_requests.h"
+#include "replication/coordinator/requests.h"
+
+namespace kindred {
+
+/// Orders a plain write with the atomic commands of its partition, once its quorum has answered.
+/// The leader must hold the write, and must write an overtaken SET again (docs/design/leader.md).
+class WriteOrdering {
+ public:
+  enum class Next : uint8_t {
+    kWait,
+    kComplete,
+    kFail,
+    kUnordered,  // the leader's rules do not apply, so the quorum alone decides
+  };
+  /// Called when decide() may have a new answer.
+  using Resume = std::function<void(CoordinatedOp& op, Now now)>;
+
+  WriteOrdering(ShardCore& core, Requests& requests, LeaderRequests& leader, Leadership& leadership,
+                Resume resume)
+      : core_(core),
+        requests_(requests),
+        leader_(leader),
+        leadership_(leadership),
+        resume_(std::move(resume)) {}
+
+  /// `is_strict` says that primaries alone have met the quorum.
+  [[nodiscard]] Next decide(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now) {
+    const WriteOrder& order = op.write.order;
+    if (order.phase == WriteOrder::Phase::kCollecting && order.is_accepted() && is_strict &&
+        !is_overtaken) [[likely]] {
+      return Next::kComplete;
+    }
+    return decide_slowly(op, is_overtaken, is_strict, now);
+  }
+
+ private:
+  Next decide_slowly(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now);
+  Next await_primaries(CoordinatedOp& op, Now now);
+  Next await_leader(CoordinatedOp& op, Now now);
+  Next give_up(CoordinatedOp& op);
+  Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, Now now);
+  static void take_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome);
+
+  ShardCore& core_;
+  Requests& requests_;
+  LeaderRequests& leader_;
+  Leadership& leadership_;
+  const Resume resume_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,110 @@
+#pragma once
+
+#include <algorithm>
+#include <compare>
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "replication/causal/dot.h"
+#include "replication/causal/value.h"
+#include "replication/ports/key_holder.h"
+
+// The contents of a partition's replicated log (docs/design/leader.md).
+namespace kindred {
+
+/// Numbers a period in which a partition has at most one leader. A partition that has never held an
+/// election is in term 0.
+using Term = uint64_t;
+/// The position of an entry in its log. The first entry has index 1.
+using LogIndex = uint64_t;
+
+/// Identifies a log entry. Of two logs, the one whose last position is greater is more recent.
+struct LogPosition {
+  Term term = 0;
+  LogIndex index = 0;
+
+  friend constexpr auto operator<=>(const LogPosition&, const LogPosition&) = default;
+};
+
+/// Identifies an atomic request across retries.
+struct RequestId {
+  uint64_t source = 0;  // random; one for each shard and each start of the node that forwards
+  Stamp sequence = 0;   // increases at its source, and follows that node's clock
+
+  friend constexpr auto operator<=>(const RequestId&, const RequestId&) = default;
+};
+
+/// The reply to an executed request. A later leader returns it instead of executing a retry.
+struct LoggedReply {
+  RequestId request;
+  Stamp finished_below = 0;  // the source retries no request of this partition below this sequence
+  Value outcome;             // from encode_outcome(); empty if the reply was too large to keep
+};
+
+/// The limits of what a replica remembers. It cannot tell whether a request with a sequence up to
+/// `requests` was executed, or whether a SET with a timestamp up to `sets` was read by an entry.
+struct HistoryHorizon {
+  Stamp requests = 0;
+  Stamp sets = 0;
+
+  void raise(const HistoryHorizon& other) {
+    requests = std::max(requests, other.requests);
+    sets = std::max(sets, other.sets);
+  }
+  friend bool operator==(const HistoryHorizon&, const HistoryHorizon&) = default;
+};
+
+/// What an entry does to one key. Applying it is a merge, so it may be applied more than once.
+struct KeyEffect {
+  KeyHolder key;  // a full key; its partition is not stored or sent
+  Value record;   // owned; an encoded State, which is the key's full state or a delta
+  Dot highest;    // the highest dot of the key after the entry
+  /// Zero if `record` is a full state. Otherwise it is a delta, whose context lists the dots that
+  /// were added or removed. The delta then holds all that `through.actor` did to the key after the
+  /// timestamp `after`, up to `through.stamp`.
+  Dot through;
+  Stamp after = 0;
+};
+
+/// The effects and replies of a batch of requests. An entry does not change once it is in a log.
+struct LogEntry {
+  LogPosition position;
+  Term previous_term = 0;          // the term of the entry before it
+  bool must_sync = false;          // a request asked for DW
+  std::vector<KeyEffect> effects;  // sorted by key hash; one for each key
+  std::vector<LoggedReply> replies;
+  std::vector<Dot> observed_sets;  // SETs from outside the log whose values the requests read
+
+  /// The approximate size in memory and on the wire.
+  size_t bytes() const {
+    size_t total = sizeof(*this) + observed_sets.size() * sizeof(Dot);
+    for (const KeyEffect& effect : effects) {
+      total += sizeof(effect) + effect.key.ref().key.size() + effect.record.size();
+    }
+    for (const LoggedReply& reply : replies) {
+      total += sizeof(reply) + reply.outcome.size();
+    }
+    return total;
+  }
+};
+using SharedEntry = std::shared_ptr<const LogEntry>;
+
+/// The part of a log that has been dropped because a majority has durably applied it.
+struct LogBase {
+  LogPosition position;    // of the last dropped entry
+  HistoryHorizon horizon;  // covers the replies and observed SETs of all dropped entries
+
+  friend bool operator==(const LogBase&, const LogBase&) = default;
+};
+
+/// A replica's promise to accept no entries from the leaders of earlier terms.
+struct TermPromise {
+  Term term = 0;
+  NodeId leader = 0;   // the only node that may lead in this term
+  uint64_t epoch = 0;  // the partition's Epoch in which the term began; the term ends with it
+
+  friend bool operator==(const TermPromise&, const TermPromise&) = default;
+};
+
+}  // namespace kindred

@@ -1,0 +1,174 @@
+#include "replication/types/outcome_bytes.h"
+
+#include "replication/types/packing.h"
+
+// An encoded outcome is a byte of flags, a byte that lists the sections present, and those sections
+// in the order of their bits. A section whose fields have their default values is omitted.
+namespace kindred {
+
+namespace {
+
+namespace outcome_flag {
+constexpr uint8_t kSloppy = 1;
+constexpr uint8_t kHasValue = 2;
+constexpr uint8_t kApplied = 4;
+constexpr uint8_t kAnswered = 8;
+}  // namespace outcome_flag
+
+namespace outcome_section {
+constexpr uint8_t kError = 1;
+constexpr uint8_t kShortInteger = 2;
+constexpr uint8_t kLongInteger = 4;
+constexpr uint8_t kDot = 8;
+constexpr uint8_t kContext = 16;
+constexpr uint8_t kStateHead = 32;
+constexpr uint8_t kSiblings = 64;
+constexpr uint8_t kValue = 128;
+}  // namespace outcome_section
+
+uint8_t outcome_flags_of(const Outcome& outcome) {
+  return static_cast<uint8_t>((outcome.strict ? 0 : outcome_flag::kSloppy) |
+                              (outcome.has_value ? outcome_flag::kHasValue : 0) |
+                              (outcome.applied ? outcome_flag::kApplied : 0) |
+                              (outcome.is_answered ? outcome_flag::kAnswered : 0) |
+                              outcome.effects << effect::kShift);
+}
+
+void put_causal_head(std::string* out, const CausalContext& context, const Dot& floor) {
+  put(out, floor);
+  put(out, static_cast<uint32_t>(context.vector().size()));
+  for (const CausalContext::Entry& entry : context.vector()) {
+    put(out, entry);
+  }
+  put(out, static_cast<uint32_t>(context.dots().size()));
+  for (const Dot& dot : context.dots()) {
+    put(out, dot);
+  }
+}
+
+void take_causal_head(Taker& taker, CausalContext* context, Dot* floor) {
+  *floor = taker.take<Dot>();
+  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
+    taker.expect(context->append_entry(taker.take<CausalContext::Entry>()));
+  }
+  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
+    taker.expect(context->append_dot(taker.take<Dot>()));
+  }
+}
+
+void put_outcome_siblings(std::string* out, const Siblings& siblings) {
+  put(out, static_cast<uint32_t>(siblings.size()));
+  for (const Sibling& sibling : siblings) {
+    put(out, sibling.dot);
+    put(out, sibling.expire_at_ms);
+    put(out, sibling.type);
+    put(out, static_cast<uint8_t>(sibling.is_register));
+    put_bytes(out, sibling.value.bytes());
+  }
+}
+
+void take_outcome_siblings(Taker& taker, State* state) {
+  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
+    Sibling& sibling = state->siblings.emplace_back();
+    sibling.dot = taker.take<Dot>();
+    sibling.expire_at_ms = taker.take<uint64_t>();
+    sibling.type = taker.take<uint8_t>();
+    sibling.is_register = taker.take<uint8_t>() != 0;
+    sibling.value = Value::borrowed(taker.take_bytes());
+  }
+  state->own();
+}
+
+}  // namespace
+
+std::string encode_outcome(const Outcome& outcome) {
+  constexpr size_t kUsualFieldBytes = 48;
+  std::string out;
+  out.reserve(kUsualFieldBytes + outcome.value.size() + value_bytes(outcome.state));
+  put(&out, outcome_flags_of(outcome));
+  uint8_t sections = 0;
+  put(&out, sections);
+  if (outcome.code != OutcomeCode::kOk || outcome.needed != 0 || outcome.seen != 0 ||
+      outcome.unmet != QuorumPart::kCopies) {
+    sections |= outcome_section::kError;
+    put(&out, outcome.code);
+    put(&out, outcome.needed);
+    put(&out, outcome.seen);
+    put(&out, outcome.unmet);
+  }
+  if (outcome.integer != static_cast<int16_t>(outcome.integer)) {
+    sections |= outcome_section::kLongInteger;
+    put(&out, outcome.integer);
+  } else if (outcome.integer != 0) {
+    sections |= outcome_section::kShortInteger;
+    put(&out, static_cast<int16_t>(outcome.integer));
+  }
+  if (outcome.dot != Dot{}) {
+    sections |= outcome_section::kDot;
+    put(&out, outcome.dot);
+  }
+  if (!outcome.context.empty()) {
+    sections |= outcome_section::kContext;
+    put_causal_head(&out, outcome.context.covered, outcome.context.floor);
+  }
+  if (!outcome.state.context.empty() || !outcome.state.floor.is_zero()) {
+    sections |= outcome_section::kStateHead;
+    put_causal_head(&out, outcome.state.context, outcome.state.floor);
+  }
+  if (!outcome.state.siblings.empty()) {
+    sections |= outcome_section::kSiblings;
+    put_outcome_siblings(&out, outcome.state.siblings);
+  }
+  if (outcome.value.size() != 0) {
+    sections |= outcome_section::kValue;
+    put_bytes(&out, outcome.value.bytes());
+  }
+  out[1] = static_cast<char>(sections);
+  return out;
+}
+
+bool decode_outcome(std::string_view bytes, Outcome* outcome) {
+  Taker taker(bytes);
+  const auto flags = taker.take<uint8_t>();
+  const auto has = [sections = taker.take<uint8_t>()](uint8_t section) {
+    return (sections & section) != 0;
+  };
+  *outcome = Outcome{};
+  outcome->strict = (flags & outcome_flag::kSloppy) == 0;
+  outcome->has_value = (flags & outcome_flag::kHasValue) != 0;
+  outcome->applied = (flags & outcome_flag::kApplied) != 0;
+  outcome->is_answered = (flags & outcome_flag::kAnswered) != 0;
+  outcome->effects = flags >> effect::kShift;
+  if (has(outcome_section::kError)) {
+    outcome->code = taker.take<OutcomeCode>();
+    outcome->needed = taker.take<uint8_t>();
+    outcome->seen = taker.take<uint8_t>();
+    outcome->unmet = taker.take<QuorumPart>();
+    taker.expect(outcome->code <= OutcomeCode::kNoRoomForRecord &&
+                 outcome->unmet <= QuorumPart::kDurable);
+  }
+  if (has(outcome_section::kShortInteger)) {
+    outcome->integer = taker.take<int16_t>();
+  }
+  if (has(outcome_section::kLongInteger)) {
+    outcome->integer = taker.take<int64_t>();
+  }
+  if (has(outcome_section::kDot)) {
+    outcome->dot = taker.take<Dot>();
+  }
+  if (has(outcome_section::kContext)) {
+    take_causal_head(taker, &outcome->context.covered, &outcome->context.floor);
+  }
+  if (has(outcome_section::kStateHead)) {
+    take_causal_head(taker, &outcome->state.context, &outcome->state.floor);
+  }
+  if (has(outcome_section::kSiblings)) {
+    take_outcome_siblings(taker, &outcome->state);
+  }
+  if (has(outcome_section::kValue)) {
+    outcome->value = Value::copied(taker.take_bytes());
+  }
+  return taker.ok() && taker.at_end();
+}
+
+}  // namespace kindred

@@ -1,0 +1,83 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "replication/causal/state.h"
+#include "replication/keyspace/keyspace.h"
+#include "replication/ports/operation.h"
+#include "replication/types/collection.h"
+#include "replication/types/resolution.h"
+#include "replication/types/workspace.h"
+
+namespace kindred {
+
+/// Everything that an operation on a StagedKey depends on besides the key itself.
+struct StagingContext {
+  MutationTime time{0};
+  MutationLimits limits;
+  const Keyspace* keyspace = nullptr;         // of the key; may be null
+  const Resolve* resolve = nullptr;           // must be set
+  size_t large_elements_min = kManyElements;  // from this size on, a key is held as a Collection
+  /// New versions get dots of this actor, above `stamp_above` and above all that the key holds.
+  ActorId actor = 0;
+  Stamp stamp_above = 0;
+};
+
+/// The difference between two versions of a key. The fields are those of KeyEffect.
+struct StagedEffect {
+  State state;
+  Dot through;
+  Stamp after = 0;
+};
+
+/// A key as its partition's leader sees it, including writes that are not committed yet. It owns
+/// its values. A copy is an independent snapshot that takes constant time.
+class StagedKey {
+ public:
+  /// A key that was never written.
+  StagedKey() = default;
+  explicit StagedKey(State state);
+  explicit StagedKey(const Collection& collection);
+
+  /// Executes a kRead, kSet, kModify (but no procedure), kPut or kRemove. The outcome is the one
+  /// that a coordinator gives for the same operation, and owns its values. Its dot is the highest
+  /// one that was issued, and is zero exactly if the key did not change.
+  Outcome run(const Operation& operation, const StagingContext& context);
+  /// The version fingerprint for WATCH; see witness().
+  [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
+
+  /// What a replica that holds `base` must merge to hold this version. All writes since `base` are
+  /// `actor`'s, and there is at least one. The result is a delta if the key is a collection that
+  /// keeps enough elements of `base` and a delta can express the new context. Otherwise it is the
+  /// full state.
+  [[nodiscard]] StagedEffect effect_since(const StagedKey& base, ActorId actor) const;
+  [[nodiscard]] State full_state() const;
+
+  /// The context and the floor. The siblings are included unless is_large().
+  const State& head() const;
+  bool is_large() const { return large_ != nullptr; }
+  Dot highest_dot() const;
+  Digest digest() const;
+  /// The size of all values.
+  uint64_t value_bytes() const;
+
+ private:
+  size_t sibling_count() const;
+  /// Siblings are ranked by their dots.
+  const Sibling& sibling_at(size_t rank) const;
+
+  // staged_write.cc
+  Outcome write(const Operation& operation, const StagingContext& context);
+  Outcome write_small(const Operation& operation, const StagingContext& context);
+  Outcome write_large(const Operation& operation, const StagingContext& context);
+  Outcome put_version(const Operation& operation, const StagingContext& context);
+  void assign(State state, const StagingContext& context);
+  void promote_if_large(const StagingContext& context);
+
+  // At most one is set. Both are copied on write.
+  std::shared_ptr<State> small_;
+  std::shared_ptr<Collection> large_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,386 @@
+#include "server/session/command_runner.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "protocol/command/command_table.h"
+#include "server/lua/call_site.h"
+#include "server/lua/runner.h"
+#include "server/lua/script_bugs.h"
+#include "server/session/call.h"
+#include "server/session/procedure_effects.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr auto kProcedureTimeSlice = std::chrono::milliseconds(1);
+constexpr uint64_t kVerdictIntervalMs = 100;
+/// A script is aborted if its client's node does not answer for this long.
+constexpr uint64_t kVerdictTimeoutMs = 5000;
+constexpr size_t kTraceBytesMax = size_t{16} << 20;
+constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
+constexpr size_t kTransactionReplyBytesMax = size_t{256} << 20;
+constexpr std::string_view kTooManyScripts =
+    "TRYAGAIN too many scripts run at this node, nothing was applied";
+
+std::string_view denial_text(Denial denial) {
+  switch (denial) {
+    case Denial::kKey:
+      return "can't access at least one of the keys mentioned in the command arguments";
+    case Denial::kChannel:
+      return "can't publish to the channel mentioned in the command";
+    default:
+      return "can't run this command or subcommand";
+  }
+}
+
+/// Counting the subscribers blocks the partition for a round trip, and most scripts discard the
+/// count.
+bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
+  return is_call_statement(
+      script.script != nullptr ? script.script->code() : script.library->code(), lua.call_line(),
+      lua.arguments()[0]);
+}
+
+void skip_counting(Call& call) {
+  call.reply().integer(0);
+}
+
+/// Replaces PUBLISH in an atomic script, whose messages are sent after the commit.
+class CountReceivers final : public Task {
+ public:
+  static void run(Call& call) { call.start(std::make_unique<CountReceivers>()); }
+
+  void start(Call& call) override {
+    call.ask_service([&](NodeService& service, ClientToken token) {
+      service.poll(token, {Question::Kind::kReceivers,
+                           call.spec().id == CommandId::kSpublish,
+                           {std::string(call.arg(1))}});
+    });
+  }
+  void keys_done(Call& call, std::vector<std::string>& tally) override {
+    call.reply().integer(static_cast<int64_t>(unpack_tally(tally)[""]));
+  }
+};
+
+}  // namespace
+
+CommandRunner::CommandRunner(SessionHub& hub, const ProcedureRequest& request, Session* client,
+                             std::function<void()> wake)
+    : hub_(hub),
+      request_(request),
+      client_(client),
+      wake_(std::move(wake)),
+      keys_(hub, request, result_) {
+  result_.commands.reserve(request.commands.size());
+}
+
+CommandRunner::~CommandRunner() {
+  if (session_ != nullptr) {
+    hub_.scripts().give_back(std::move(session_));
+  }
+  release_lua();
+}
+
+CommandRunner::Progress CommandRunner::resume() {
+  const auto slice_end = std::chrono::steady_clock::now() + kProcedureTimeSlice;
+  if (lua_ != nullptr) {
+    lua_->begin_turn();
+  }
+  while (result_.status == ProcedureResult::Status::kDone &&
+         result_.commands.size() < request_.commands.size()) {
+    if (pending_ != nullptr) {
+      if (session_->poll()) {
+        take_reply();
+      } else if (result_.status == ProcedureResult::Status::kDone) {
+        return session_->blocked_operation() != nullptr ? Progress::kWaitsForKeys
+                                                        : Progress::kSuspended;
+      }
+    } else if (lua_ != nullptr) {
+      if (!resume_lua()) {
+        return yield();
+      }
+    } else if (!result_.commands.empty() && std::chrono::steady_clock::now() > slice_end) {
+      return yield();
+    } else {
+      start_command();
+    }
+  }
+  return Progress::kEnded;
+}
+
+void CommandRunner::run_next_turn(std::function<void()> job) {
+  if (alive_ == nullptr) {
+    alive_ = std::make_shared<bool>();
+  }
+  hub_.run_next_turn([alive = std::weak_ptr(alive_), run = std::move(job)] {
+    if (!alive.expired()) {
+      run();
+    }
+  });
+}
+
+CommandRunner::Progress CommandRunner::yield() {
+  run_next_turn(wake_);
+  return Progress::kSuspended;
+}
+
+void CommandRunner::start_command() {
+  WorkerScripts& scripts = hub_.scripts();
+  if (session_ == nullptr) {
+    session_ = scripts.take_session();
+    if (session_ == nullptr) {
+      return abort(kTooManyScripts);
+    }
+    session_->begin({scripts.user_with(request_.user_rules), is_atomic() ? 0 : client_->info().id,
+                     is_atomic() ? &keys_ : nullptr, wake_});
+  }
+  const ProcedureCommand& next = command();
+  session_->select(next.database, next.script.has_value());
+  if (!next.script) {
+    pending_ = next.spec;
+    return session_->run(*next.spec, next.args, next.version, next.spec->run);
+  }
+  lua_ = scripts.take_runner();
+  if (lua_ == nullptr) {
+    return abort(kTooManyScripts);
+  }
+  scripts.note_running(this);
+  began_ms_ = asked_ms_ = verdict_ms_ = hub_.service().mono_ms();
+  has_visible_writes_ = false;
+  start_lua();
+}
+
+void CommandRunner::take_reply() {
+  const CommandSpec& spec = *std::exchange(pending_, nullptr);
+  if (lua_ == nullptr) {
+    return end_command(session_->reply());
+  }
+  count_nested_call(hub_.stats(), spec, session_->reply());
+  lua_->answer(session_->reply());
+  if (keys_.written_bytes() > kScriptWriteBytesMax) {
+    lua_->abort("the script changes its keys too often, or by too much");
+  }
+}
+
+void CommandRunner::end_command(std::string_view reply) {
+  auto bulks = session_ != nullptr ? session_->take_bulks() : std::vector<DetachedBulk>();
+  for (const DetachedBulk& bulk : bulks) {
+    reply_bytes_ += bulk.value.size();
+  }
+  if (request_.is_transaction && reply_bytes_ + reply.size() > kTransactionReplyBytesMax) {
+    result_.status = is_atomic() ? ProcedureResult::Status::kNotAtomic : result_.status;
+    reply = "-ERR the command was executed, but the transaction's replies exceed 256 MB\r\n";
+    bulks.clear();
+  } else {
+    reply_bytes_ += reply.size();
+  }
+  release_lua();
+  result_.commands.push_back({Value::copied(reply), std::exchange(trace_, {}), std::move(bulks)});
+}
+
+/// An atomic run ends here. In any other run, only the current command fails.
+void CommandRunner::abort(std::string_view error) {
+  end_command(encode_error(error).bytes());
+  result_.status = is_atomic() ? ProcedureResult::Status::kAborted : result_.status;
+}
+
+// --- Lua ---
+
+/// A function's library is loaded first if this runner does not have it.
+void CommandRunner::start_lua() {
+  const ScriptRequest& script = *command().script;
+  const auto keys = command().args.subspan(kFirstScriptKey, script.key_count);
+  const auto args = command().args.subspan(kFirstScriptKey + script.key_count);
+  const auto seed = static_cast<int32_t>(request_.seed + result_.commands.size());
+  lua_->begin_turn();
+  if (script.script != nullptr) {
+    lua_->start(*script.script, keys, args, seed);
+  } else if (lua_->has_loaded(*script.library)) {
+    lua_->start(*script.library, {std::string(script.function), {}, {}}, keys, args, seed);
+  } else if (std::string error; !lua_->start_load(script.library, &error)) {
+    abort("ERR " + error);
+  }
+}
+
+/// Returns false if the script's time slice is over.
+bool CommandRunner::resume_lua() {
+  switch (lua_->is_turn_over() ? ScriptRunner::Pause::kTurn : lua_->resume()) {
+    case ScriptRunner::Pause::kCommand:
+      if (const CommandSpec* const spec = check_call()) {
+        start_call(*spec);
+      }
+      break;
+    case ScriptRunner::Pause::kAccess:
+      check_access();
+      break;
+    case ScriptRunner::Pause::kEnd:
+      end_lua();
+      break;
+    case ScriptRunner::Pause::kTurn:
+      return false;
+  }
+  return true;
+}
+
+void CommandRunner::end_lua() {
+  if (lua_->is_loading()) {
+    std::string error;
+    return lua_->end_load(&error) ? start_lua() : abort("ERR " + error);
+  }
+  if (lua_->is_aborted() && is_atomic()) {
+    result_.status = ProcedureResult::Status::kAborted;
+  }
+  ReplyWriter reply(command().version);
+  lua_->write_result(reply);
+  end_command(reply.view());
+}
+
+void CommandRunner::release_lua() {
+  if (lua_ != nullptr) {
+    hub_.scripts().note_ended(this);
+    hub_.scripts().give_back(std::exchange(lua_, nullptr));
+  }
+}
+
+/// Returns the command of a redis.call(), or null if the script was given an error.
+const CommandSpec* CommandRunner::check_call() {
+  const std::span<const std::string_view> args = lua_->arguments();
+  const CommandSpec* const spec = find_requested(args);
+  const User& user = is_atomic() ? session_->session().user() : client_->user();
+  if (spec == nullptr || (spec->run == nullptr && args.size() > 1)) {
+    lua_->refuse("Unknown Redis command called from script");
+  } else if (!spec->accepts_arg_count(args.size())) {
+    lua_->refuse("Wrong number of args calling Redis command from script");
+  } else if (spec->has(CommandFlag::kNoscript)) {
+    lua_->refuse("This Redis command is not allowed from script");
+  } else if (const Denial denial =
+                 user.may_do_everything() ? Denial::kNone : user.check(*spec, args).denial;
+             denial != Denial::kNone) {
+    trace(*spec, /*is_denied=*/true);
+    lua_->refuse("The user executing the script " + std::string(denial_text(denial)));
+  } else if (command().script->reads_only && (spec->has(CommandFlag::kWrite) || publishes(*spec))) {
+    lua_->refuse("Write commands are not allowed from read-only scripts.");
+  } else {
+    return spec;
+  }
+  return nullptr;
+}
+
+void CommandRunner::check_access() {
+  const CommandSpec* const spec = find_requested(lua_->arguments());
+  if (spec == nullptr || !spec->accepts_arg_count(lua_->arguments().size())) {
+    return lua_->refuse("Invalid command passed to redis.acl_check_cmd()");
+  }
+  lua_->answer_access(session_->session().user().check(*spec, lua_->arguments()).denial ==
+                      Denial::kNone);
+}
+
+void CommandRunner::start_call(const CommandSpec& spec) {
+  trace(spec, /*is_denied=*/false);
+  pending_ = &spec;
+  CommandHandler handler = spec.run;
+  if (!is_atomic()) {
+    has_visible_writes_ |= spec.has(CommandFlag::kWrite);
+  } else if (publishes(spec)) {
+    result_.is_confined = false;
+    if (!KINDRED_SCRIPT_BUG(published_before_the_write)) {
+      handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
+    }
+  } else if (!is_on_keys(spec) && spec.needs_cluster) {
+    return start_cluster_call(spec);
+  }
+  session_->run(spec, lua_->arguments(), lua_->resp_version(), handler);
+}
+
+/// Commands such as KEYS see only committed writes, and those such as FLUSHDB cannot be rolled
+/// back.
+void CommandRunner::start_cluster_call(const CommandSpec& spec) {
+  result_.is_confined = false;
+  if (has_effect(spec) || (spec.has(CommandFlag::kReadonly) && !keys_.last_dot().is_zero())) {
+    result_.status = ProcedureResult::Status::kNotAtomic;
+  } else if (!request_.is_first) {
+    result_.status = ProcedureResult::Status::kResend;
+  } else {
+    // The command may call the shard, which a procedure must not do.
+    run_next_turn([this, &spec] {
+      session_->run(spec, lua_->arguments(), lua_->resp_version(), spec.run);
+      wake_();
+    });
+  }
+}
+
+void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
+  const std::span<const std::string_view> args = lua_->arguments();
+  const uint8_t database = session_->session().database();
+  if (!is_atomic()) {
+    return client_->note_script_call(spec, args, database, is_denied);
+  }
+  const bool is_message = publishes(spec) && !is_denied;
+  if (!is_message && !is_denied && !request_.traces) {
+    return;
+  }
+  size_t& bytes = is_message ? published_bytes_ : trace_bytes_;
+  bytes += Transaction::bytes_of(args);
+  if (bytes <= kTraceBytesMax) {
+    trace_.push_back({&spec, database, is_denied, {args.begin(), args.end()}});
+  } else if (is_message) {
+    lua_->abort("the script publishes too much");
+  } else {
+    result_.is_trace_complete = false;
+  }
+}
+
+// --- long scripts ---
+
+uint64_t CommandRunner::running_ms() const {
+  return lua_ != nullptr ? hub_.service().mono_ms() - began_ms_ : 0;
+}
+
+bool CommandRunner::is_busy() const {
+  return lua_ != nullptr && running_ms() >= hub_.settings().busy_script_ms;
+}
+
+std::string CommandRunner::describe() const {
+  ReplyWriter reply;
+  reply.bulk("name");
+  reply.bulk(command().script->function);
+  reply.bulk("command");
+  reply.array(command().args.size());
+  for (const std::string_view argument : command().args) {
+    reply.bulk(argument);
+  }
+  return std::string(reply.view());
+}
+
+bool CommandRunner::kill() {
+  if (!has_visible_writes_) {
+    lua_->abort("Script killed by user with SCRIPT KILL...");
+  }
+  return !has_visible_writes_;
+}
+
+void CommandRunner::take_verdict(std::string_view abort_reason) {
+  verdict_ms_ = hub_.service().mono_ms();
+  if (lua_ != nullptr && !abort_reason.empty()) {
+    lua_->abort(abort_reason);
+  }
+}
+
+void CommandRunner::request_verdict() {
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (lua_ == nullptr || now_ms < asked_ms_ + kVerdictIntervalMs) {
+    return;
+  }
+  if (asked_ms_ > verdict_ms_ + kVerdictTimeoutMs) {
+    return lua_->abort(kScriptClientGone);
+  }
+  asked_ms_ = now_ms;
+  hub_.service().announce({.kind = Question::Kind::kScriptRuns,
+                           .words = {std::to_string(running_ms())},
+                           .number = request_.id});
+}
+
+}  // namespace kindred

@@ -1,0 +1,68 @@
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "replication/ports/procedure.h"
+#include "server/session/notifications.h"
+#include "server/session/procedure_messages.h"
+
+namespace kindred {
+
+class SessionHub;
+
+/// Executes the operations of a procedure's commands on the leader's keys. It turns names into full
+/// keys, and records in the result what the client's node has to know about the operations.
+class KeyAccess {
+ public:
+  /// A procedure that uses more keys does not run atomically.
+  static constexpr size_t kKeysMax = 65'536;
+
+  /// All three arguments outlive the object.
+  KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result);
+
+  /// Until this is called, every key counts as a key of another partition.
+  void attach(ProcedureKeys& keys);
+  uint64_t now_ms() const { return now_ms_; }
+
+  /// Returns false if the key is loading, or if the result's status has changed.
+  [[nodiscard]] bool open(const KeyRef& key) { return open_full_key(key).has_value(); }
+  /// The same for a key that the request names. All of them come before the first run().
+  [[nodiscard]] bool declare(const KeyRef& key);
+  /// Whether a declared key still has the fingerprint that WATCH saw.
+  [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
+  /// Returns nothing if open() fails.
+  [[nodiscard]] std::optional<Outcome> run(const CommandSpec& spec, const Operation& operation);
+  /// Adds the events and the changed keys to the result.
+  void finish();
+
+  /// The dot of the last write, or zero.
+  const Dot& last_dot() const { return last_dot_; }
+  /// An estimate of the memory that the writes hold.
+  size_t written_bytes() const { return written_bytes_; }
+
+ private:
+  /// The result is valid until the next call.
+  std::optional<KeyRef> open_full_key(const KeyRef& key);
+  void count_key(const KeyRef& key);
+  void note_outcome(const CommandSpec& spec, const Operation& operation, const Outcome& outcome);
+
+  SessionHub& hub_;
+  const ProcedureRequest& request_;
+  ProcedureResult& result_;
+  ProcedureKeys* keys_ = nullptr;
+  uint64_t now_ms_;
+  std::string full_key_;
+  std::vector<uint64_t> hashes_;  // of the keys in use; the first `sorted_` are sorted and distinct
+  size_t sorted_ = 0;
+  Notifications notifications_;
+  std::set<KeyName> changed_;
+  KeyName last_written_;
+  Dot last_dot_;
+  size_t written_bytes_ = 0;
+  size_t read_bytes_ = 0;
+};
+
+}  // namespace kindred

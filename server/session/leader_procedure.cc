@@ -1,0 +1,146 @@
+#include "server/session/leader_procedure.h"
+
+#include <algorithm>
+#include <forward_list>
+#include <utility>
+
+#include "protocol/command/introspection.h"
+#include "server/lua/script_bugs.h"
+#include "server/session/command_runner.h"
+#include "server/session/hub.h"
+
+namespace kindred {
+
+namespace {
+
+class LeaderProcedure final : public Procedure {
+ public:
+  LeaderProcedure(SessionHub& hub, std::function<void()> wake)
+      : hub_(hub), wake_(std::move(wake)) {}
+
+  [[nodiscard]] bool decode(const Operation& operation) {
+    if (!decode_procedure(operation.value.bytes(), &request_, &args_)) {
+      return false;
+    }
+    const KeyLayout& layout = hub_.layout();
+    full_keys_.reserve(std::min<size_t>(args_.size(), 16));
+    for_each_declared([&](KeyRef key) {
+      if (key.is_routed) {
+        key = make_key(
+            full_names_.emplace_front(layout.full_key(layout.id_of(key.database), key.key)),
+            layout.partitions());
+      }
+      if (key.partition == operation.key.partition) {
+        full_keys_.push_back(key);
+      }
+    });
+    return true;
+  }
+
+  std::span<const KeyRef> declared_keys() const override { return full_keys_; }
+
+  Status resume(ProcedureKeys& keys, Outcome* outcome) override {
+    if (!runner_) {
+      runner_.emplace(hub_, request_, nullptr, wake_);
+      if (!may_start()) {
+        runner_->result().status = Result::kResend;
+      }
+    }
+    if (request_.layout_digest != hub_.layout().digest()) {
+      runner_->result().status = Result::kResend;  // one node has yet to see a SWAPDB or TOGETHER
+    }
+    runner_->keys().attach(keys);
+    if (!are_keys_open_ && !open_keys() && runner_->result().status == Result::kDone) {
+      return Status::kWaitsForKeys;
+    }
+    const CommandRunner::Progress progress = runner_->resume();
+    if (progress == CommandRunner::Progress::kEnded) {
+      return finish(outcome);
+    }
+    runner_->request_verdict();
+    return progress == CommandRunner::Progress::kSuspended ? Status::kSuspended
+                                                           : Status::kWaitsForKeys;
+  }
+
+  OutcomeCode busy_error() const override {
+    if (!runner_ || !runner_->is_busy()) {
+      return OutcomeCode::kOk;
+    }
+    return runner_->is_function() ? OutcomeCode::kBusyFunction : OutcomeCode::kBusyScript;
+  }
+
+ private:
+  using Result = ProcedureResult::Status;
+
+  template <typename Visit>
+  void for_each_declared(Visit visit) const {
+    const KeyLayout& layout = hub_.layout();
+    for (const WatchedKey& key : request_.watched) {
+      visit(layout.client_key(key.database, key.name));
+    }
+    for (const ProcedureCommand& command : request_.commands) {
+      for_each_key(*command.spec, command.args, [&](size_t index) {
+        visit(layout.client_key(command.database, command.args[index]));
+      });
+    }
+  }
+
+  bool may_start() {
+    WorkerScripts& scripts = hub_.scripts();
+    const bool is_in_order = request_.predecessor == 0 ||
+                             scripts.has_completed(request_.predecessor) ||
+                             KINDRED_SCRIPT_BUG(procedure_passes_rollback);
+    return is_in_order && std::ranges::all_of(request_.commands, [&](ProcedureCommand& command) {
+             return !command.script || find_script_code(scripts, &*command.script);
+           });
+  }
+
+  bool open_keys() {
+    KeyAccess& keys = runner_->keys();
+    are_keys_open_ = true;
+    for_each_declared([&](const KeyRef& key) { are_keys_open_ &= keys.declare(key); });
+    if (are_keys_open_ && !std::ranges::all_of(request_.watched, [&](const WatchedKey& key) {
+          return keys.is_unchanged(key);
+        })) {
+      runner_->result().status = Result::kWatchFailed;
+    }
+    return are_keys_open_;
+  }
+
+  Status finish(Outcome* outcome) {
+    ProcedureResult& result = runner_->result();
+    const bool commits = result.status == Result::kDone;
+    *outcome = Outcome();
+    if (commits) {
+      runner_->keys().finish();
+      outcome->dot = runner_->keys().last_dot();
+      outcome->applied = !outcome->dot.is_zero();
+    } else {
+      result.commands.erase(result.commands.begin(),
+                            result.commands.end() - (result.status == Result::kAborted ? 1 : 0));
+    }
+    hub_.scripts().set_completed(request_.id, commits || result.status == Result::kWatchFailed);
+    encode_procedure_result(result, outcome);
+    runner_.reset();
+    return commits ? Status::kCommit : Status::kRollback;
+  }
+
+  SessionHub& hub_;
+  std::function<void()> wake_;
+  std::vector<std::string_view> args_;
+  ProcedureRequest request_;
+  std::forward_list<std::string> full_names_;
+  std::vector<KeyRef> full_keys_;
+  std::optional<CommandRunner> runner_;
+  bool are_keys_open_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub, const Operation& operation,
+                                                 std::function<void()> wake) {
+  auto procedure = std::make_unique<LeaderProcedure>(hub, std::move(wake));
+  return procedure->decode(operation) ? std::move(procedure) : nullptr;
+}
+
+}  // namespace kindred

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "server/session/command_runner.h"
+#include "server/session/footprint.h"
+#include "server/session/procedure_effects.h"
+
+namespace kindred {
+
+/// The handler of scripts, and of other commands that Session::route() sends to a leader.
+void run_as_procedure(Call& call);
+/// Whether commands with these keys and this Transaction::bytes_of() are small enough.
+[[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
+
+/// The client's side of a procedure. It sends the request to the leader, sends it again if the
+/// leader asks for that, and falls back to a non-atomic run. EXEC overrides how it ends.
+class ProcedureCall : public ReplayTask, private ScriptCaller {
+ public:
+  /// It is shared with the thread that encodes a large request.
+  struct Input {
+    Transaction queue;  // owns the arguments
+    ProcedureRequest request;
+    QuorumSpec quorum;
+  };
+
+  /// With `is_exclusive`, the connection starts nothing else until this call ends.
+  ProcedureCall(Session& session, std::shared_ptr<Input> input, const Footprint& footprint,
+                bool is_exclusive);
+
+  void start(Call& call) final;
+  bool holds_arguments() const final { return is_exclusive_; }
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
+  void number_done(Call& call, uint64_t number) final;
+
+ protected:
+  Input& input() { return *input_; }
+  /// Replies, given one result for each command of the request.
+  virtual void finish(Call& call, std::vector<CommandResult> results);
+  /// Runs the commands non-atomically. All earlier commands of the connection have been answered.
+  virtual void fall_back(Call& call);
+  /// Runs the request at this node. An atomic run ends at the first key, which names the leader.
+  void run_locally(Call& call, bool is_atomic);
+
+ private:
+  using Continuation = void (ProcedureCall::*)(Call&);
+
+  uint64_t request_id() const override { return input_->request.id; }
+  std::string_view abort_reason(uint64_t running_ms) override;
+
+  bool is_confined() const;
+  bool may_fall_back(OutcomeCode code) const;
+  void send(Call& call);
+  void submit(Call& call);
+  void resend(Call& call);
+  void take_failure(Call& call, const Outcome& outcome);
+  void take_result(Call& call, ProcedureResult& result);
+  void continue_as_first(Call& call, Continuation next);
+  void resume_locally(Call& call);
+
+  Session& session_;
+  SessionHub& hub_;
+  std::shared_ptr<Input> input_;
+  std::optional<KeyName> key_;  // determines the partition
+  uint16_t partition_;
+  bool spans_partitions_;
+  bool is_exclusive_;
+  uint64_t write_order_;
+  Continuation next_ = nullptr;  // number_done() calls it
+  std::shared_ptr<Value> encoded_;
+  std::vector<KeyName> migrating_;
+  uint64_t resend_deadline_ms_ = 0;  // 0 until the request is sent again
+  uint64_t client_gone_ms_ = 0;
+  std::unique_ptr<CommandRunner> local_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "protocol/command/command_spec.h"
+#include "server/lua/library.h"
+#include "server/lua/script_store.h"
+
+namespace kindred {
+
+class WorkerScripts;
+
+/// The position of the first key among the arguments of EVAL and FCALL.
+inline constexpr size_t kFirstScriptKey = 3;
+
+/// The code that an EVAL or FCALL runs. It may travel without its text, so the leader looks up
+/// `script` or `library` by the digest. The views point into these two or into the encoded request.
+struct ScriptRequest {
+  std::string_view sha;       // of the script or the library
+  std::string_view body;      // empty if it was not sent
+  std::string_view function;  // empty for a script
+  size_t key_count = 0;
+  bool reads_only = false;
+  ScriptStore::Known script = {};
+  std::shared_ptr<const Library> library = {};
+};
+
+/// Compiles a script and adds it to the node's cache. Returns null and sets `error` on failure.
+[[nodiscard]] ScriptStore::Known cache_script(WorkerScripts& scripts, std::string_view body,
+                                              std::string* error);
+/// Checks the arguments of an EVAL or FCALL and finds its code. Sets `error` on failure.
+[[nodiscard]] std::optional<ScriptRequest> parse_script_request(
+    WorkerScripts& scripts, const CommandSpec& spec, std::span<const std::string_view> args,
+    std::string* error);
+/// Finds the code of a decoded request. Returns false if this node needs the text.
+[[nodiscard]] bool find_script_code(WorkerScripts& scripts, ScriptRequest* request);
+
+inline constexpr std::string_view kScriptCacheFull =
+    "OOM the node keeps as many scripts as it may; see SCRIPT FLUSH";
+
+}  // namespace kindred

@@ -1,0 +1,117 @@
+#include <algorithm>
+
+#include "server/lua/script_bugs.h"
+#include "server/session/footprint.h"
+#include "server/session/hub.h"
+#include "server/session/monitor.h"
+#include "server/session/procedure_call.h"
+#include "server/session/session.h"
+
+namespace kindred {
+
+namespace {
+
+/// Whether a command outside a transaction may be sent as a procedure.
+bool suits_procedure(const CommandSpec& spec) {
+  return (spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kReadonly)) &&
+         !spec.has(CommandFlag::kBlocking) && !is_on_versions(spec);
+}
+
+}  // namespace
+
+bool Session::is_observed() const {
+  return tracker_ != nullptr || hub_.is_monitored();
+}
+
+/// Whether a procedure may start although earlier commands are in flight.
+bool Session::may_pipeline(const Footprint& footprint) const {
+  const ReplySlot& head = slots_.at(slots_.head());
+  const bool follows_barrier =
+      head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
+  return footprint.is_one_partition() && order_.admits(footprint.first.partition) &&
+         !follows_barrier && !has_stale_routes_ && !hub_.router().is_regrouping();
+}
+
+/// Monitors and client caches rely on seeing the commands of scripts and transactions in order.
+bool Session::may_pipeline_script_or_exec(const CommandSpec& spec,
+                                          std::span<const std::string_view> args) const {
+  Footprint footprint;
+  if (spec.id != CommandId::kExec) {
+    footprint.add(hub_.layout(), database_, spec, args);
+  } else if (watches_.empty() && transaction_.is_self_contained() &&
+             transaction_.queued_bytes() < kLargeValueBytes) {
+    transaction_.for_each([&](const CommandSpec& queued, std::span<const std::string_view> words) {
+      footprint.add(hub_.layout(), database_, queued, words);
+    });
+  }
+  return !is_observed() && may_pipeline(footprint);
+}
+
+/// Chooses the handler of a command that may be a procedure, or that follows one. Returns null if
+/// the command has to wait.
+CommandHandler Session::route(const CommandSpec& spec, std::span<const std::string_view> args) {
+  const bool is_idle = slots_.empty();
+  has_stale_routes_ &= !is_idle;
+  if (spec.id == CommandId::kExec) {
+    transaction_.check_access(*user_);
+  }
+  if (spec.id == CommandId::kExec || is_script_call(spec)) {
+    return is_idle || may_pipeline_script_or_exec(spec, args) ? spec.run : nullptr;
+  }
+  Footprint footprint;
+  if (is_on_keys(spec)) {
+    footprint.add(hub_.layout(), database_, spec, args);
+  }
+  const bool is_chained = footprint.is_one_partition() &&
+                          order_.has_chain(footprint.first.partition) &&
+                          !KINDRED_SCRIPT_BUG(command_passes_procedure);
+  const bool has_stages =
+      footprint.keys > 1 || (spec.waits_for_all && spec.has(CommandFlag::kWrite));
+  if (footprint.is_one_partition() && (has_stages || is_chained) && suits_procedure(spec) &&
+      fits_procedure(footprint, Transaction::bytes_of(args))) {
+    return is_idle || may_pipeline(footprint) ? run_as_procedure : nullptr;
+  }
+  const bool may_overlap =
+      order_.empty() || spec.id == CommandId::kMulti || (!is_chained && may_pipeline(footprint));
+  return is_idle || (may_overlap && !spec.waits_for_all) ? spec.run : nullptr;
+}
+
+void Session::wake_task(uint32_t sequence) {
+  ++asked_;
+  hub_.answer_next_turn(token_of(sequence, 0).pack());
+}
+
+/// The cluster configuration has changed, and with it perhaps the partitions of keys.
+void Session::forget_places() {
+  document_changes_ = hub_.document_changes();
+  select(database_);
+  has_stale_routes_ = !slots_.empty();
+}
+
+void Session::note_finished_write(uint64_t order, const KeyName& key, const Dot& dot) {
+  if (order >= last_write_order_) {
+    forget_last_write();
+    last_write_order_ = order;
+    last_written_key_ = key.name;
+    last_written_database_ = key.database;
+    last_written_dot_ = dot;
+  }
+}
+
+void Session::note_script_call(const CommandSpec& spec, std::span<const std::string_view> args,
+                               uint8_t database, bool is_denied) {
+  if (is_denied) {
+    if (const Refusal refusal = user_->check(spec, args); refusal.denial != Denial::kNone) {
+      log_script_refusal(refusal, spec, args);
+    }
+    return;
+  }
+  if (tracker_ != nullptr) {
+    hub_.tracking().note_script_command(*tracker_, spec, args);
+  }
+  if (hub_.is_monitored()) {
+    hub_.show_to_monitors(monitor_line(hub_.now_ms(), database, "lua", shown_args(spec, args)));
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,35 @@
+"""Clients for tests that run several connections at once."""
+
+import concurrent.futures
+import threading
+
+import redis
+
+TIMEOUT_S = 60
+
+
+def connect(node, **options):
+    return redis.Redis("127.0.0.1", node.port, decode_responses=True, socket_timeout=TIMEOUT_S, **options)
+
+
+def race(*functions):
+    """Starts the functions at the same moment, each on its own thread, and returns their results."""
+    barrier = threading.Barrier(len(functions))
+
+    def run(function):
+        barrier.wait()
+        return function()
+
+    with concurrent.futures.ThreadPoolExecutor(len(functions)) as pool:
+        return list(pool.map(run, functions))
+
+
+def repeat_during(work, repeated):
+    """Calls `repeated` until `work` has returned and once more after that. Returns the results of those calls."""
+    results = []
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        working = pool.submit(work)
+        while not working.done():
+            results.append(repeated())
+        working.result()
+    return [*results, repeated()]

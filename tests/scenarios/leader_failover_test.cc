@@ -1,0 +1,297 @@
+// Elections, retries, restarts and moves (docs/design/leader.md).
+#include "tests/scenarios/leader_cluster.h"
+
+namespace kindred::leader_test {
+namespace {
+
+class Failover : public LeaderCluster {
+ protected:
+  /// Submits at node 4, and stops when the followers have stored the entry but not yet replied.
+  ClientToken replicate_without_commit(const Operation& operation) {
+    const ClientToken token = submit(4, operation);
+    hop();
+    hop();
+    return token;
+  }
+  /// Commits an operation on nodes 1 and 2. Node 2 does not learn of the commit.
+  void commit_without_node_3(const Operation& operation) {
+    world_.drops = [](NodeId from, NodeId to, const Message& message) {
+      return from == 1 && (to == 3 || !carries_entries(message));
+    };
+    run(1, operation);
+  }
+  void begin_move(std::vector<NodeId> replicas) {
+    Move& move = world_.document.moves.emplace_back();
+    move.partition = kPartition;
+    move.phase = MovePhase::kReadOld;
+    move.new_owners = std::move(replicas);
+    advance_epoch();
+  }
+};
+
+/// The parameter is the number of hops that a request makes before the fault.
+class FaultDuringRequest : public LeaderCluster, public testing::WithParamInterface<int> {
+ protected:
+  void expect_one_execution(const std::function<void()>& fault) {
+    const ClientToken first = submit(4, increment(), 1);
+    const ClientToken second = submit(4, procedure({increment(kOther), increment()}), 1);
+    for (int hops = 0; hops < GetParam(); ++hops) {
+      hop();
+    }
+    fault();
+    EXPECT_EQ(await(first).integer, 1);
+    EXPECT_EQ(await(second).integer, 2);
+    heal();
+    EXPECT_EQ(run(1, increment()).integer, 3);
+    EXPECT_EQ(read(1, kOther), "1");
+  }
+};
+
+TEST_P(FaultDuringRequest, LeaderFails) {
+  expect_one_execution([this] { take_down(1); });
+}
+
+TEST_P(FaultDuringRequest, LeaderFallsSilent) {
+  expect_one_execution([this] { isolate(1); });
+}
+
+TEST_P(FaultDuringRequest, MessagesAreLost) {
+  expect_one_execution([this] {
+    isolate(1);
+    hop();
+    heal();
+  });
+}
+
+TEST_P(FaultDuringRequest, EpochChanges) {
+  expect_one_execution([this] {
+    world_.set_owners({3, 2, 1});
+    advance_epoch();
+  });
+}
+
+INSTANTIATE_TEST_SUITE_P(ExactlyOnce, FaultDuringRequest, testing::Range(0, 4));
+
+TEST_F(Failover, RetryBeyondTheHorizonIsNotExecutedAgain) {
+  world_.drops = [](NodeId, NodeId to, const Message&) { return to == 4; };
+  Operation patient = increment();
+  patient.quorum.timeout_ms = 8000;
+  const ClientToken token = submit(4, patient);
+  for (int i = 0; i < 20; ++i) {  // later entries displace its entry from the logs
+    pass_ms(50);
+    run(1, increment(kOther));
+  }
+  for (NodeId node = 1; node <= 3; ++node) {
+    world_.restart(node);
+  }
+  heal();
+  EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(run(4, increment()).integer, 2);
+}
+
+TEST_F(Failover, RequestInDoubtDoesNotFallBack) {
+  configure_quorum({.is_sloppy = true});
+  const ClientToken token = replicate_without_commit(set_field("a", "1"));
+  take_down(1);
+  take_down(2);
+  EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
+TEST_F(Failover, BrokenLinksAreRelayedWithoutElections) {
+  break_link(1, 2);
+  break_link(1, 4);
+  for (int64_t count = 1; count <= 60; ++count) {
+    ASSERT_EQ(run(1 + static_cast<NodeId>(count) % 4, increment()).integer, count);
+    pass_ms(count % 10 == 0 ? 2000 : 20);
+  }
+  EXPECT_EQ(total(&ShardMetrics::leader_elections), 1U);
+}
+
+TEST_F(Failover, FirstReplicaLeadsAgainAfterItsReturn) {
+  take_down(1);
+  EXPECT_EQ(run(4, increment()).integer, 1);
+  heal();
+  for (int64_t count = 2; count <= 100; ++count) {
+    ASSERT_EQ(run(4, increment()).integer, count);
+    pass_ms(100);
+  }
+  EXPECT_EQ(shard(1).metrics().led_partitions, 1U);
+  EXPECT_EQ(total(&ShardMetrics::led_partitions), 1U);
+}
+
+TEST_F(Failover, DeposedLeaderAnswersNothingFromItsOwnState) {
+  isolate(1);
+  run(2, increment());
+  EXPECT_NE(await(submit(1, modify(Modification::kDelete))).code, OutcomeCode::kOk);
+}
+
+TEST_F(Failover, DeposedLeaderCannotCommit) {
+  isolate(1);
+  run(2, increment());
+  world_.restart(3);
+  heal();
+  take_down(2);
+  EXPECT_EQ(run(1, increment()).integer, 2);
+}
+
+TEST_F(Failover, NewLeaderAdoptsTheLatestLog) {
+  break_link(1, 2);
+  run(1, increment());
+  take_down(1);
+  EXPECT_EQ(run(2, increment()).integer, 2);
+}
+
+TEST_F(Failover, NewLeaderReadsWhatItMissedFromAMajority) {
+  take_down(2);
+  run(1, set("41"));
+  pass_ms(100);
+  heal();
+  take_down(1);
+  EXPECT_EQ(run(2, increment()).integer, 42);
+}
+
+TEST_F(Failover, LogTailSurvivesARestart) {
+  commit_without_node_3(procedure({increment(), increment(kOther)}));
+  ASSERT_TRUE(stored(2).never_written());
+  world_.restart(2);
+  take_down(1);
+  EXPECT_EQ(read(3, kOther), "1");
+  EXPECT_EQ(run(3, increment()).integer, 2);
+}
+
+TEST_F(Failover, WipedReplicaDoesNotCompleteAMajority) {
+  commit_without_node_3(increment());
+  restart_with_empty_disk(2);
+  take_down(1);
+  EXPECT_EQ(await(submit(3, increment())).code, OutcomeCode::kNoReplicas);
+  heal();
+  ASSERT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
+  take_down(1);
+  EXPECT_EQ(run(3, increment()).integer, 2);
+}
+
+TEST_F(Failover, WipedLeaderRecoversAnEntryThatOnlyALogHolds) {
+  commit_without_node_3(increment());
+  restart_with_empty_disk(1);
+  heal();
+  ASSERT_TRUE(run_until([&] { return shard(1).transfers().empty(); }));
+  take_down(2);
+  EXPECT_EQ(run(3, increment()).integer, 2);
+}
+
+TEST_F(Failover, LogTailDoesNotReviveAReapedKey) {
+  ShardConfig config;
+  config.tombstone_grace_ms = 1;
+  configure(config);
+  run(1, increment());
+  Operation remove = get();
+  remove.kind = OpKind::kRemove;
+  remove.context = context_of_read(stored(1));
+  run(1, remove);
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 3 && std::holds_alternative<LeaderMessage>(message);  // node 3 keeps its entry
+  };
+  const auto reap = [this] {
+    for (int round = 0; round < 3; ++round) {
+      pass_ms(2000);
+      shard(1).start_reaping(world_.now);
+    }
+  };
+  reap();
+  world_.restart(3);
+  heal();
+  EXPECT_EQ(read(3), "nil");
+  reap();
+  for (NodeId node = 1; node <= 3; ++node) {
+    EXPECT_TRUE(stored(node).never_written()) << node;
+  }
+}
+
+TEST_F(Failover, MovingPartitionNeedsAMajorityOfTheNewReplicas) {
+  begin_move({1, 4, 5});
+  EXPECT_EQ(run(2, increment()).integer, 1);
+  isolate(4);
+  EXPECT_EQ(run(2, increment()).integer, 2);
+  isolate(5);
+  EXPECT_NE(await(submit(2, increment())).code, OutcomeCode::kOk);
+}
+
+TEST_F(Failover, MovingPartitionNeedsAMajorityOfTheOldReplicas) {
+  begin_move({1, 4, 5});
+  pass_ms(1000);
+  EXPECT_EQ(run(1, increment()).integer, 1);
+  isolate(2);
+  isolate(3);
+  EXPECT_NE(await(submit(1, increment())).code, OutcomeCode::kOk);
+}
+
+TEST_F(Failover, ShortenedPreferenceListKeepsCommittedWrites) {
+  commit_without_node_3(increment());
+  take_down(1);
+  world_.set_owners({3, 2});
+  advance_epoch();
+  EXPECT_EQ(run(3, increment()).integer, 2);
+}
+
+TEST_F(Failover, SilentLeaderIsReplacedWithin250Milliseconds) {
+  isolate(1);
+  const uint64_t began_us = world_.now.mono_us;
+  run(4, increment());
+  EXPECT_LT(world_.now.mono_us - began_us, 250'000U);
+}
+
+TEST_F(Failover, PromiseSurvivesARestart) {
+  isolate(1);
+  world_.drops = [](NodeId, NodeId, const Message& message) { return carries_entries(message); };
+  submit(2, increment());
+  ASSERT_TRUE(run_until([&] { return shard(2).metrics().leader_elections == 1; }));
+  world_.restart(3);
+  heal();
+  isolate(2);
+  const ClientToken token = submit(1, increment());
+  hop();
+  hop();
+  EXPECT_FALSE(is_answered(token)) << "node 3 accepted an entry of the old term";
+}
+
+TEST_F(Failover, RestartedLeaderStartsANewTerm) {
+  std::set<Term> terms;
+  world_.observe = [&terms](NodeId, const Message& message) {
+    if (const auto* append = leader_body<AppendRequest>(message)) {
+      terms.insert(append->term);
+    }
+  };
+  run(4, increment());
+  world_.restart(1);
+  EXPECT_EQ(run(4, increment()).integer, 2);
+  EXPECT_EQ(terms.size(), 2U);
+}
+
+TEST_F(Failover, EntryIsKeptUntilAMajorityHasDurablyAppliedIt) {
+  world_.peer(2).stalls_data = world_.peer(3).stalls_data = true;
+  std::set<LogIndex> bases;
+  world_.observe = [&bases](NodeId, const Message& message) {
+    if (const auto* append = leader_body<AppendRequest>(message)) {
+      bases.insert(append->base.position.index);
+    }
+  };
+  run(1, increment());
+  pass_ms(1000);
+  EXPECT_EQ(bases.size(), 1U);
+  world_.restart(2);
+  world_.restart(3);
+  take_down(1);
+  EXPECT_EQ(run(2, increment()).integer, 2);
+}
+
+TEST_F(Failover, BootstrapWaitsForTheLog) {
+  delay([](const Message& message) { return std::holds_alternative<LeaderMessage>(message); });
+  restart_with_empty_disk(2);
+  pass_ms(3000);
+  EXPECT_EQ(shard(2).copies().at(kPartition).state, CopyState::kFilling);
+  heal();
+  EXPECT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
+}
+
+}  // namespace
+}  // namespace kindred::leader_test

@@ -1,0 +1,214 @@
+// GET and SET on a partition that has a leader (docs/design/leader.md).
+#include "tests/scenarios/leader_cluster.h"
+
+namespace kindred::leader_test {
+namespace {
+
+class PlainRequests : public LeaderCluster {
+ protected:
+  /// The leader executes INCR with a fast clock, and its entry reaches no follower until heal().
+  ClientToken increment_without_commit() {
+    world_.drops = [](NodeId from, NodeId, const Message& message) {
+      return from == 1 && leader_body<AppendRequest>(message) != nullptr;
+    };
+    world_.now.cluster_ms += 500;
+    const ClientToken token = submit(1, increment());
+    hop();
+    world_.now.cluster_ms -= 500;
+    return token;
+  }
+  /// Runs SET 10 at node 3, heals the network and checks that the two commands have a serial order.
+  void expect_serial_with_set(ClientToken incremented) {
+    const ClientToken write = submit(3, set("10"));
+    pass_ms(5);
+    heal();
+    EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+    const int64_t counted = await(incremented).integer;
+    EXPECT_EQ(read(2), counted == 1 ? "10" : "11");
+  }
+};
+
+TEST_F(PlainRequests, TakeOneRoundTripAtAnyReplica) {
+  for (NodeId node = 1; node <= 3; ++node) {
+    for (const Operation& operation : {set("v"), get()}) {
+      const ClientToken token = submit(node, operation);
+      hop();
+      hop();
+      EXPECT_TRUE(is_answered(token)) << node;
+    }
+  }
+}
+
+TEST_F(PlainRequests, GetWaitsForAnEntryThatTheFollowersHaveNotApplied) {
+  run(1, increment());
+  take_down(1);
+  EXPECT_EQ(read(2), "1");
+}
+
+TEST_F(PlainRequests, CommandSeesAnEarlierSet) {
+  for (NodeId node = 1; node <= 4; ++node) {
+    run(1, increment());
+    run(node, set("10"));
+    EXPECT_EQ(run(1, increment()).integer, 11);
+  }
+}
+
+TEST_F(PlainRequests, SetThatMissesTheLeaderIsNotLost) {
+  break_link(1, 2);
+  run(2, set("10"));
+  EXPECT_EQ(run(1, increment()).integer, 11);
+}
+
+TEST_F(PlainRequests, SetOfASlowClockFollowsAnEarlierCommand) {
+  break_link(1, 3);
+  world_.now.cluster_ms += 500;
+  run(1, increment());
+  world_.now.cluster_ms -= 500;
+  run(3, set("10"));
+  EXPECT_EQ(run(1, increment()).integer, 11);
+}
+
+TEST_F(PlainRequests, SetDuringASuspendedProcedureTakesEffectAfterIt) {
+  procedure_ending_ = Procedure::Status::kSuspended;
+  const ClientToken script = submit(4, procedure({increment()}));
+  pass_ms(10);
+  const ClientToken write = submit(2, set("10"));
+  run(2, set("unrelated", kOther));
+  pass_ms(50);
+  resume_procedure();
+  EXPECT_EQ(await(script).integer, 1);
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3), "10");
+}
+
+TEST_F(PlainRequests, SetThatAProcedureHasReadSurvivesTheLeader) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return std::holds_alternative<Replicate>(message);
+  };
+  submit(1, set("seen"));
+  EXPECT_EQ(shown(run(4, procedure({increment(kOther), get()})).state), "seen");
+  take_down(1);
+  EXPECT_EQ(read(2), "seen");
+}
+
+TEST_F(PlainRequests, KeyThatWasSeenExpiredIsNotRevived) {
+  Operation write = set("v");
+  write.expire_at_ms = world_.now.cluster_ms + 100;
+  run(1, write);
+  pass_ms(95);
+  delay(carries_entries);
+  submit(1, modify(Modification::kPersist));
+  pass_ms(5);
+  const ClientToken early = submit(2, get());
+  pass_ms(10);
+  heal();
+  const std::string seen = shown(await(early).state);
+  pass_ms(1000);
+  EXPECT_EQ(read(2), seen);
+}
+
+TEST_F(PlainRequests, PipelineKeepsItsOrderWhenARequestIsLost) {
+  world_.drops = [sent = 0](NodeId, NodeId, const Message& message) mutable {
+    return leader_body<ExecuteRequest>(message) != nullptr && ++sent == 2;
+  };
+  submit(4, set("a"), 1);
+  for (const char* tail : {"b", "c", "d"}) {
+    submit(4, modify(Modification::kAppend, tail), 1);
+  }
+  const ClientToken middle = submit(4, get(), 1);
+  const ClientToken last = submit(4, set("e"), 1);
+  EXPECT_EQ(shown(await(middle).state), "abcd");
+  await(last);
+  EXPECT_EQ(read(2), "e");
+}
+
+TEST_F(PlainRequests, SetIsNotHiddenByAPendingEntry) {
+  expect_serial_with_set(increment_without_commit());
+}
+
+TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
+  const ClientToken token = increment_without_commit();
+  world_.drops = [](NodeId from, NodeId to, const Message& message) {
+    return (from == 1 && leader_body<AppendRequest>(message) != nullptr) ||
+           (to == 1 && std::holds_alternative<Replicate>(message));
+  };
+  delay([](const Message& message) { return leader_body<VoteReply>(message) != nullptr; });
+  shard(1).yield();
+  pass_ms(10);
+  expect_serial_with_set(token);
+}
+
+TEST_F(PlainRequests, AcknowledgementOfADeposedLeaderDoesNotOrderASet) {
+  world_.drops = [](NodeId from, NodeId to, const Message& message) {
+    return std::holds_alternative<Replicate>(message)
+               ? to == 2
+               : (from == 1 || to == 1) && !std::holds_alternative<ReplicateAck>(message);
+  };
+  run(2, increment(kOther));
+  pass_ms(500);
+  run(3, set("10"));
+  EXPECT_EQ(run(2, increment()).integer, 11);
+}
+
+TEST_F(PlainRequests, SetThatACommandHasReadIsNotRepeated) {
+  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
+  const ClientToken write = submit(1, set("10"));
+  EXPECT_EQ(run(4, increment()).integer, 11);
+  heal();
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(2), "11");
+}
+
+TEST_F(PlainRequests, SetThatARefusedLockHasReadSurvivesTheLeader) {
+  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
+  submit(1, set("holder"));
+  Operation lock = modify(Modification::kSet, "other");
+  lock.flags = op_flag::kIfAbsent;
+  EXPECT_FALSE(run(4, lock).applied);
+  take_down(1);
+  EXPECT_FALSE(run(4, lock).applied);
+}
+
+TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
+  const ClientToken token = increment_without_commit();
+  Operation put = set("concurrent");
+  put.kind = OpKind::kPut;
+  submit(1, put);
+  heal();
+  await(token);
+  EXPECT_EQ(run(2, get()).state.siblings.size(), 2U);
+}
+
+TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
+  const Stamp flush = stamp_at_ms(world_.now.cluster_ms + 300);
+  world_.install_at(world_.peer(1), flush);
+  world_.install_at(world_.peer(2), flush);
+  EXPECT_GT(run(3, set("v")).dot.stamp, flush);
+  world_.install(flush);
+  EXPECT_EQ(read(3), "v");
+}
+
+TEST_F(PlainRequests, ForwardedSetSurvivesACoordinatorThatWakesLate) {
+  delay([](const Message& message) { return std::holds_alternative<PassOn>(message); });
+  isolate(1);
+  const uint64_t began_us = world_.now.mono_us;
+  run(4, set("10"));
+  EXPECT_LT(world_.now.mono_us - began_us, 250'000U);
+  EXPECT_EQ(run(4, increment()).integer, 11);
+  heal();
+  pass_ms(2000);
+  EXPECT_EQ(read(1), "11");
+}
+
+TEST_F(PlainRequests, ForwardedSetThatWasReadIsNotRepeated) {
+  delay([](const Message& message) { return std::holds_alternative<PassOnReply>(message); });
+  const ClientToken write = submit(4, set("10"));
+  pass_ms(5);
+  EXPECT_EQ(run(2, increment()).integer, 11);
+  take_down(1);
+  EXPECT_EQ(await(write).code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(read(2), "11");
+}
+
+}  // namespace
+}  // namespace kindred::leader_test

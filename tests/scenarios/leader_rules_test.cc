@@ -1,0 +1,56 @@
+// Rules that the simulator exercises only in rare histories.
+#include "tests/scenarios/leader_cluster.h"
+
+namespace kindred::leader_test {
+namespace {
+
+class LeaderRules : public LeaderCluster {
+ protected:
+  LeaderRules() {
+    QuorumDefaults quorum;
+    quorum.read = 1;
+    quorum.write = 3;
+    configure_quorum(quorum);
+  }
+};
+
+TEST_F(LeaderRules, RetryDoesNotCountAReplicaThatSkippedTheEntry) {
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 3 && leader_body<AppendRequest>(message) != nullptr;
+  };
+  const ClientToken command = submit(4, increment());
+  pass_ms(20);
+  advance_epoch();
+  pass_ms(300);
+  world_.drops = nullptr;
+  EXPECT_EQ(await(command).code, OutcomeCode::kNoQuorumWrite);
+}
+
+TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
+  run(1, increment());
+  ASSERT_TRUE(stored(3).never_written());
+  shard(3).set_storage(StorageTrouble::kFull);
+  pass_ms(1000);
+  EXPECT_EQ(read(3), "1");
+}
+
+TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
+  shard(1).set_alive(5, false, world_.now);
+  const Member member = world_.document.members.back();
+  world_.document.members.pop_back();
+  advance_epoch();
+  world_.document.members.push_back(member);
+  world_.set_owners({1, 2, 5});
+  advance_epoch();
+  bool is_sent = false;
+  world_.drops = [&](NodeId, NodeId to, const Message& message) {
+    is_sent = is_sent || (to == 5 && std::holds_alternative<Replicate>(message));
+    return false;
+  };
+  submit(1, set("a"));
+  hop();
+  EXPECT_TRUE(is_sent);
+}
+
+}  // namespace
+}  // namespace kindred::leader_test

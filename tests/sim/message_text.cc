@@ -1,0 +1,115 @@
+#include "tests/sim/message_text.h"
+
+#include "tests/sim/trace.h"
+
+namespace kindred::sim {
+
+namespace {
+
+/// Fields that are zero are left out.
+template <typename Number>
+std::string field(const std::string& name, Number value) {
+  return value == Number{} ? "" : " " + name + "=" + std::to_string(static_cast<uint64_t>(value));
+}
+
+std::string field(const std::string& name, LogPosition position) {
+  return " " + name + "=" + std::to_string(position.term) + "/" + std::to_string(position.index);
+}
+
+std::string entries_text(const std::vector<SharedEntry>& entries) {
+  std::string line;
+  for (const SharedEntry& entry : entries) {
+    line += describe(*entry);
+  }
+  return line;
+}
+
+struct MessageText {
+  static constexpr uint64_t kShort = 100'000;  // long ids are shown modulo this
+
+  std::string operator()(const Heartbeat& body) const {
+    return "Heartbeat" + field("reply", body.is_reply);
+  }
+  std::string operator()(const EpochMismatch&) const { return "EpochMismatch"; }
+  std::string operator()(const FindLeader& body) const {
+    return "FindLeader" + field("failed", body.failed_term) +
+           field("last_resort", body.is_last_resort) + field("transfer", body.is_transfer);
+  }
+  std::string operator()(const FindLeaderReply& body) const {
+    return "FindLeaderReply" + field("status", body.status) + field("term", body.term) +
+           field("committed", body.committed);
+  }
+  std::string operator()(const VoteRequest& body) const {
+    return "VoteRequest" + field("term", body.term) + field("last", body.last);
+  }
+  std::string operator()(const VoteReply& body) const {
+    return "VoteReply" + field("term", body.term) + field("status", body.status) +
+           field("recovering", body.is_recovering) + field("promised", body.promise.term) +
+           field("base", body.base.position) + entries_text(body.entries);
+  }
+  std::string operator()(const AppendRequest& body) const {
+    return "Append" + field("term", body.term) + field("probe", body.probe) +
+           field("base", body.base.position) + field("previous", body.previous) +
+           field("committed", body.committed) + entries_text(body.entries);
+  }
+  std::string operator()(const AppendReply& body) const {
+    return "AppendReply" + field("term", body.term) + field("status", body.status) +
+           field("recovering", body.is_recovering) + field("probe", body.probe) +
+           field("received", body.received) + field("stored", body.stored) +
+           field("applied", body.applied);
+  }
+  std::string operator()(const ExecuteRequest& body) const {
+    return "Execute " + text(Dot{body.id.sequence, body.id.source}) + field("term", body.term) +
+           field("attempt", body.attempt) + field("purpose", body.purpose) +
+           field("doubt", body.is_in_doubt) + field("ordered", body.after != 0) + " " +
+           std::string(body.operation ? body.operation->operation.key.key : "query");
+  }
+  std::string operator()(const ExecuteReply& body) const {
+    return "ExecuteReply " + text(Dot{body.id.sequence, body.id.source}) +
+           field("attempt", body.attempt) + field("status", body.status) +
+           (body.outcome ? field("code", body.outcome->code) : "");
+  }
+  std::string operator()(const LeaderMessage& message) const {
+    return "p" + std::to_string(message.partition) + " " + std::visit(*this, *message.body) +
+           field("epoch", static_cast<uint16_t>(message.epoch));
+  }
+  std::string operator()(const Replicate& message) const {
+    return "Replicate " + std::string(message.key.key) + field("id", message.id % kShort);
+  }
+  std::string operator()(const ReplicateAck& message) const {
+    return "ReplicateAck" + field("id", message.id % kShort) + field("status", message.status) +
+           field("term", message.term) + field("leader", message.is_leader) + " " +
+           text(message.highest);
+  }
+  std::string operator()(const Fetch& message) const {
+    return "Fetch " + std::string(message.key.key) + field("id", message.id % kShort);
+  }
+  std::string operator()(const FetchReply& message) const {
+    return "FetchReply" + field("id", message.id % kShort) + field("status", message.status) +
+           field("undecided", message.is_undecided) + field("digest", message.digest % kShort);
+  }
+  std::string operator()(const PassOn& message) const {
+    return "PassOn " + std::string(message.operation->key.key) + field("id", message.id % kShort);
+  }
+  template <typename Other>
+  std::string operator()(const Other&) const {
+    return {};
+  }
+};
+
+}  // namespace
+
+std::string describe(const Message& message) {
+  return std::visit(MessageText{}, message);
+}
+
+std::string describe(const LogEntry& entry) {
+  std::string line = field("entry", entry.position);
+  for (const KeyEffect& effect : entry.effects) {
+    line += " [" + std::string(effect.key.ref().key) + " " + text(effect.highest) +
+            (effect.through.is_zero() ? "]" : " delta]");
+  }
+  return line;
+}
+
+}  // namespace kindred::sim

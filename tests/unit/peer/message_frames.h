@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "protocol/peer/frame.h"
+#include "protocol/peer/message_bytes.h"
+
+namespace kindred {
+
+inline Frame data_frame(std::string_view payload, uint32_t message_count) {
+  Frame frame;
+  frame.payload = payload;
+  frame.header.message_count = message_count;
+  return frame;
+}
+
+inline std::string bytes_of(const Message& message) {
+  std::string bytes(message_bytes_max(message), '\0');
+  bytes.resize(static_cast<size_t>(store_message(bytes.data(), message) - bytes.data()));
+  return bytes;
+}
+
+}  // namespace kindred

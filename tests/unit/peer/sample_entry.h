@@ -1,0 +1,29 @@
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "protocol/record/key.h"
+#include "replication/ports/log_entry.h"
+
+namespace kindred {
+
+inline constexpr uint32_t kSamplePartitions = 256;
+
+inline KeyEffect sample_effect(std::string_view key, std::string_view record) {
+  KeyEffect result{{}, Value::copied(record), {11, 12}, {13, 14}, 15};
+  result.key.assign(make_key(key, kSamplePartitions));
+  return result;
+}
+
+/// An entry for the key "k" in which every field is set. It follows the position {2, 4}.
+inline std::shared_ptr<LogEntry> sample_entry(std::string_view record = "record") {
+  return std::make_shared<LogEntry>(LogEntry{{3, 5},
+                                             2,
+                                             true,
+                                             {sample_effect("k", record)},
+                                             {{{16, 17}, 18, Value::copied("reply")}},
+                                             {{19, 20}}});
+}
+
+}  // namespace kindred

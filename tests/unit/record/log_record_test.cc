@@ -1,0 +1,60 @@
+#include "replication/atomic/log_record.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "protocol/record/hash.h"
+#include "protocol/record/record.h"
+#include "tests/unit/peer/sample_entry.h"
+
+namespace kindred {
+namespace {
+
+State log_state(SharedEntry entry) {
+  return encode_log_record({1, {3, 21, 22}, {{2, 4}, {23, 24}}, std::move(entry)});
+}
+
+// Nodes have these bytes on their disks, so a change needs a new format number.
+TEST(LogRecord, GoldenHash) {
+  std::string bytes;
+  encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
+  EXPECT_EQ(hash64(bytes), 5382228633897238281U);
+}
+
+TEST(LogRecord, SurvivesStorageAndOwnsItsValues) {
+  const std::string large(kLargeValueBytes, 'l');
+  for (const State& state :
+       {log_state(nullptr), log_state(sample_entry()), log_state(sample_entry(large))}) {
+    std::string bytes;
+    encode_record(KeyRef{}, state, &bytes);
+    State loaded;
+    ASSERT_TRUE(decode_record(KeyRef{}, bytes, &loaded));
+    const auto record = decode_log_record(loaded);
+    ASSERT_TRUE(record);
+    bytes.assign(bytes.size(), 'x');
+    EXPECT_TRUE(encode_log_record(*record) == state);
+  }
+}
+
+TEST(LogRecord, SharesLargeEffectsAndRequiresThem) {
+  const auto entry = sample_entry(std::string(kLargeValueBytes, 'l'));
+  State state = log_state(entry);
+  EXPECT_TRUE(state.siblings[0].value.shares_block_with(entry->effects[0].record));
+  state.siblings.erase(state.siblings.begin());
+  EXPECT_FALSE(decode_log_record(state));
+}
+
+TEST(LogRecord, RefusesProposalsAndMalformedRecords) {
+  EXPECT_FALSE(decode_log_record(State{}));
+  State state = log_state(sample_entry());
+  const std::string bytes(state.siblings[0].value.bytes());
+  for (const std::string& other : {'\1' + bytes.substr(1), '\2' + bytes.substr(1), bytes + 'x',
+                                   bytes.substr(0, bytes.size() - 1)}) {
+    state.siblings[0].value = Value::borrowed(other);
+    EXPECT_FALSE(decode_log_record(state));
+  }
+}
+
+}  // namespace
+}  // namespace kindred

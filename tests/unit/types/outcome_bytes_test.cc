@@ -1,0 +1,60 @@
+#include "replication/types/outcome_bytes.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/unit/types/keys.h"
+
+namespace kindred::outcome_bytes_test {
+namespace {
+
+auto fields(const Outcome& of) {
+  return std::tie(of.code, of.needed, of.seen, of.unmet, of.strict, of.has_value, of.applied,
+                  of.is_answered, of.effects, of.integer, of.dot, of.value, of.state, of.context);
+}
+
+Outcome with_every_field() {
+  Outcome outcome = failure(OutcomeCode::kNoRoomForRecord);
+  outcome.needed = 3;
+  outcome.seen = 2;
+  outcome.unmet = QuorumPart::kDurable;
+  outcome.strict = false;
+  outcome.has_value = outcome.applied = outcome.is_answered = true;
+  outcome.effects = effect::kCreated | effect::kUnchanged;
+  outcome.integer = INT64_MIN;
+  outcome.dot = {40, 4};
+  outcome.value = Value::copied("value");
+  outcome.state = mutation_test::siblings();
+  outcome.state.floor = {5, 1};
+  outcome.context = context_of_read(outcome.state);
+  outcome.context.covered.add_dot(outcome.dot);
+  return outcome;
+}
+
+TEST(OutcomeBytes, EveryFieldSurvives) {
+  Outcome decoded;
+  for (const Outcome& outcome : {with_every_field(), Outcome{}}) {
+    ASSERT_TRUE(decode_outcome(encode_outcome(outcome), &decoded));
+    EXPECT_TRUE(fields(decoded) == fields(outcome));
+  }
+}
+
+TEST(OutcomeBytes, IntegerReplyHasAStableCompactFormat) {
+  Outcome outcome;
+  outcome.applied = true;
+  outcome.integer = -2;
+  EXPECT_EQ(encode_outcome(outcome), "\x04\x02\xfe\xff");
+}
+
+TEST(OutcomeBytes, MalformedInputIsRejected) {
+  std::string bytes = encode_outcome(with_every_field());
+  Outcome decoded;
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(decode_outcome(bytes.substr(0, size), &decoded)) << size;
+  }
+  EXPECT_FALSE(decode_outcome(bytes + "x", &decoded));
+  bytes[2] = '\xff';  // the code
+  EXPECT_FALSE(decode_outcome(bytes, &decoded));
+}
+
+}  // namespace
+}  // namespace kindred::outcome_bytes_test

@@ -1,0 +1,350 @@
+#include "replication/types/staged_key.h"
+
+#include <gtest/gtest.h>
+
+#include "replication/types/excerpt.h"
+#include "replication/types/fingerprint.h"
+#include "tests/unit/types/random_requests.h"
+
+namespace kindred::staged_key_test {
+namespace {
+
+using namespace elements_test;
+
+constexpr ActorId kLeader = 21;
+
+const Resolve kConcatenate = [](auto resolver, const auto&, auto values, std::string* resolved) {
+  for (const std::string_view value : values) {
+    resolved->append(value);
+  }
+  return resolver == "join";
+};
+
+StagingContext context_at(uint64_t now_ms = kNowMs, const Keyspace* keyspace = nullptr) {
+  StagingContext context;
+  context.time = now_ms;
+  context.keyspace = keyspace;
+  context.resolve = &kConcatenate;
+  context.actor = kLeader;
+  context.stamp_above = stamp_at_ms(now_ms);
+  return context;
+}
+
+Operation command(OpKind kind, std::string_view value = {}, uint16_t flags = 0) {
+  Operation operation;
+  operation.kind = kind;
+  operation.value = Value::copied(value);
+  operation.flags = flags;
+  return operation;
+}
+
+Operation command(Modification what, uint64_t expire_at_ms = 0, uint16_t flags = 0) {
+  Operation operation = command(OpKind::kModify, "x", flags);
+  operation.modification = what;
+  operation.expire_at_ms = expire_at_ms;
+  return operation;
+}
+
+Operation element_command(const std::string& request) {
+  Operation operation = action_of(request);
+  operation.value.own();
+  return operation;
+}
+
+State with_effect(const State& held, const StagedEffect& effect) {
+  State merged = merge(held, effect.state);
+  if (!effect.through.is_zero() && held.context.stamp_of(effect.through.actor) >= effect.after) {
+    merged.context.raise(effect.through.actor, effect.through.stamp);
+  }
+  return merged;
+}
+
+/// Runs random batches on a key that may be a Collection, and on a reference that never is one.
+class RandomHistory {
+ public:
+  RandomHistory(uint8_t type, uint64_t seed)
+      : first_(with_elements(type, seed % 2 == 0 ? 300 : 12)),
+        shape_(first_),
+        requests_(type, seed),
+        random_(seed),
+        key_(first_),
+        reference_(first_) {
+    context_.large_elements_min = seed % 4 == 0 ? kManyElements : 8;
+    keyspace_.has_registers = seed % 3 != 0;
+  }
+
+  void run_batch() {
+    now_ms_ += random_() % 10;
+    context_.time = MutationTime(now_ms_, now_ms_ - 20);
+    context_.stamp_above = stamp_at_ms(now_ms_ - 10 + random_() % 30);
+    context_.actor = random_() % 8 == 0 ? kLeader + random_() % 3 : context_.actor;
+    const StagedKey base = key_;
+    const State before = base.full_state();
+    for (uint64_t left = 1 + random_() % 5; left > 0; --left) {
+      run_one(next_operation());
+    }
+    ASSERT_TRUE(base.full_state() == before) << "a snapshot has changed";
+    if (key_.digest() != base.digest()) {
+      check_effect(before, effects_.emplace_back(key_.effect_since(base, context_.actor)));
+    }
+  }
+
+  /// A replica that receives the effects twice and in any order never holds anything that would
+  /// change the leader's state, and ends with the same siblings.
+  void check_disorder(bool has_base) {
+    std::vector<StagedEffect> shuffled = effects_;
+    shuffled.insert(shuffled.end(), effects_.begin(), effects_.end());
+    std::shuffle(shuffled.begin(), shuffled.end(), random_);
+    const State last = key_.full_state();
+    State replica = has_base ? first_ : State();
+    for (const StagedEffect& effect : shuffled) {
+      replica = with_effect(replica, effect);
+      ASSERT_TRUE(merge(replica, last) == last);
+    }
+    EXPECT_TRUE(merge(replica, first_).siblings == last.siblings);
+  }
+
+  size_t deltas = 0;
+
+ private:
+  StagingContext reference_context() const {
+    StagingContext context = context_;
+    context.large_elements_min = SIZE_MAX;
+    return context;
+  }
+
+  Operation next_operation() {
+    switch (random_() % 150) {
+      case 0:
+        return command(Modification::kDelete);
+      case 1:
+      case 2:
+        return command(Modification::kExpire, now_ms_ + random_() % 80);
+      case 3:
+        return command(Modification::kPersist);
+      case 4:
+        return command(Modification::kSet, now_ms_ + 10, op_flag::kIfAbsent);
+      case 5: {
+        Operation write = command(random_() % 2 == 0 ? OpKind::kPut : OpKind::kSet, "string");
+        write.expire_at_ms = now_ms_ + 10;
+        return write;
+      }
+      case 6: {
+        Operation remove = command(OpKind::kRemove);
+        remove.context.covered.raise(99, stamp_at_ms(now_ms_));
+        return remove;
+      }
+      case 7:
+        return element_command(bytes_of(shape_.type() == kTypeList ? kTypeList : kTypeSet,
+                                        What::kReplace, {"a", "b"}));
+      case 8:
+        return element_command(shape_.type() == kTypeList
+                                   ? bytes_of(kTypeList, What::kLend, {}, 30, random_() % 2)
+                                   : requests_.write());
+      default:
+        return element_command(random_() % 4 == 0 ? requests_.read() : requests_.action(shape_));
+    }
+  }
+
+  void run_one(Operation operation) {
+    operation.flags |= is_write(operation.kind) ? op_flag::kWantEffects : 0;
+    const StagedKey before = reference_;  // the reference therefore never writes in place
+    const Outcome actual = key_.run(operation, context_);
+    const Outcome expected = reference_.run(operation, reference_context());
+    const auto reply = [](const Outcome& of) {
+      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.dot.stamp,
+                        of.value.bytes());
+    };
+    ASSERT_EQ(reply(actual), reply(expected));
+    ASSERT_TRUE(key_.full_state() == reference_.head());
+    ASSERT_EQ(actual.dot.is_zero(), key_.digest() == before.digest());
+    ASSERT_EQ(key_.fingerprint(now_ms_), reference_.fingerprint(now_ms_));
+  }
+
+  void check_effect(const State& before, const StagedEffect& effect) {
+    ASSERT_TRUE(with_effect(before, effect) == key_.full_state());
+    if (effect.through.is_zero() || !Collection::suits(before, 1)) {
+      return;
+    }
+    ++deltas;
+    if (Collection replica(before); replica.takes(effect.state)) {
+      replica.join(effect.state);
+      replica.raise(effect.through.actor, effect.through.stamp);
+      ASSERT_EQ(replica.digest(), key_.digest());
+    }
+  }
+
+  const State first_;
+  const Collection shape_;
+  RandomRequests requests_;
+  std::mt19937_64 random_;
+  Keyspace keyspace_;
+  uint64_t now_ms_ = kNowMs;
+  StagingContext context_ = context_at(kNowMs, &keyspace_);
+  StagedKey key_;
+  StagedKey reference_;
+  std::vector<StagedEffect> effects_;
+};
+
+TEST(StagedKey, EffectsReproduceTheKeyAndConvergeInAnyOrder) {
+  for (const uint8_t type : {kTypeHash, kTypeSet, kTypeSortedSet, kTypeList, kTypeStream}) {
+    size_t deltas = 0;
+    for (uint64_t seed = 1; seed <= 8; ++seed) {
+      SCOPED_TRACE(testing::Message() << "type " << int{type} << ", seed " << seed);
+      RandomHistory history(type, seed);
+      for (int batch = 0; batch < 50; ++batch) {
+        ASSERT_NO_FATAL_FAILURE(history.run_batch());
+      }
+      history.check_disorder(/*has_base=*/true);
+      history.check_disorder(/*has_base=*/false);
+      deltas += history.deltas;
+    }
+    EXPECT_GT(deltas, 60U);
+  }
+}
+
+TEST(StagedKey, DeltaHoldsOnlyWhatChanged) {
+  for (const size_t size : {5, 5000}) {
+    const StagedKey base(with_elements(kTypeHash, size));
+    StagedKey key = base;
+    key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "a"})), context_at());
+    key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "b"})), context_at());
+    EXPECT_EQ(key.is_large(), size >= kManyElements);
+    const StagedEffect delta = key.effect_since(base, kLeader);
+    EXPECT_EQ(delta.state.siblings.size(), 1U);
+    EXPECT_EQ(delta.state.context.dots().size(), 2U);
+    key.run(command(Modification::kDelete), context_at());
+    EXPECT_FALSE(key.is_large());
+    EXPECT_TRUE(key.effect_since(base, kLeader).through.is_zero());
+  }
+}
+
+TEST(StagedKey, SingleDotOfTheActorForcesTheFullState) {
+  State state = with_elements(kTypeSet, 5);
+  state.context.add_dot({stamp_at_ms(kNowMs - 1), kLeader});
+  const StagedKey base(state);
+  StagedKey key = base;
+  key.run(element_command(bytes_of(kTypeSet, What::kPut, {"new"})), context_at());
+  EXPECT_TRUE(key.effect_since(base, kLeader).through.is_zero());
+}
+
+TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
+  for (const size_t size : {5, 500}) {
+    StagedKey key(with_elements(kTypeSet, size));
+    StagingContext context = context_at();
+    key.run(command(Modification::kExpire, kNowMs + 10), context);
+    context.stamp_above = stamp_at_ms(kNowMs + 50) - 2;
+    key.run(element_command(bytes_of(kTypeSet, What::kPut, {"a", "b", "c"})), context);
+    EXPECT_EQ(count_elements(key.full_state(), kTypeSet, kNowMs), size + 3);
+    EXPECT_FALSE(key.full_state().has_live_sibling(kNowMs + 51));
+  }
+}
+
+TEST(StagedKey, LockIsHeldUntilEveryClockHasPassedItsTtl) {
+  StagedKey key;
+  StagingContext context = context_at();
+  const auto lock = [&](uint64_t until_ms) {
+    return key.run(command(Modification::kSet, until_ms, op_flag::kIfAbsent), context).applied;
+  };
+  EXPECT_FALSE(lock(kNowMs));
+  EXPECT_TRUE(lock(kNowMs + 10));
+  context.time = MutationTime(kNowMs + 20, kNowMs + 9);
+  EXPECT_FALSE(lock(kNowMs + 100));
+  context.time.surely_ms = kNowMs + 10;
+  EXPECT_TRUE(lock(kNowMs + 100));
+}
+
+TEST(StagedKey, SiblingsAreKeptResolvedOrReported) {
+  Keyspace keyspace;
+  keyspace.has_registers = false;
+  keyspace.resolver = kResolverSiblings;
+  StagingContext context = context_at(kNowMs, &keyspace);
+  context.limits.siblings_max = 2;
+  StagedKey key;
+  key.run(command(OpKind::kPut, "a"), context);
+  key.run(command(OpKind::kPut, "b"), context);
+  EXPECT_EQ(key.run(command(OpKind::kPut, "c"), context).code, OutcomeCode::kTooManySiblings);
+  EXPECT_EQ(key.run(command(Modification::kAppend), context).code, OutcomeCode::kConflict);
+  EXPECT_TRUE(key.run(command(Modification::kExpire, kNowMs + 10), context).applied);
+  EXPECT_EQ(living_strings(key.head(), kNowMs), 2U);
+  EXPECT_EQ(living_strings(key.head(), kNowMs + 10), 0U);
+  keyspace.resolver = "join";
+  EXPECT_EQ(key.run(command(OpKind::kRead), context).state.siblings.at(0).value.bytes(), "ab");
+  EXPECT_EQ(key.run(command(Modification::kAppend), context).integer, 3);
+  ASSERT_EQ(key.head().siblings.size(), 1U);
+  EXPECT_FALSE(key.head().siblings.front().is_register);
+}
+
+TEST(StagedKey, NewKeysGetTheDefaultTtl) {
+  Keyspace keyspace;
+  keyspace.ttl_ms = 500;
+  for (const Operation& write :
+       {command(OpKind::kSet, "v"), command(OpKind::kPut, "v"), command(Modification::kAppend),
+        element_command(bytes_of(kTypeList, What::kPush, {"a"}))}) {
+    StagedKey key;
+    key.run(write, context_at(kNowMs, &keyspace));
+    EXPECT_TRUE(key.full_state().has_live_sibling(kNowMs + 499));
+    EXPECT_FALSE(key.full_state().has_live_sibling(kNowMs + 500));
+  }
+}
+
+TEST(StagedKey, WatchOfALargeKeyReturnsOnlyItsFingerprint) {
+  const State state = with_elements(kTypeHash, 300);
+  const Outcome read =
+      StagedKey(Collection(state))
+          .run(command(OpKind::kRead, "",
+                       op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint),
+               context_at());
+  EXPECT_TRUE(read.state.siblings.empty());
+  EXPECT_EQ(witness(read, kNowMs), witness(state, kNowMs));
+}
+
+void expect_small_excerpt(const Collection& all, What what, std::vector<std::string_view> arguments,
+                          int64_t integer = 0) {
+  SCOPED_TRACE(static_cast<int>(what));
+  const std::string request = bytes_of(all.type(), what, std::move(arguments), integer);
+  if (what < What::kPut) {
+    EXPECT_TRUE(read_collection(all, op_flag::kWantAnswer, request, kNowMs).has_value());
+    return;
+  }
+  Excerpt excerpt(all);
+  ASSERT_TRUE(excerpt.add(write_of(request)));
+  EXPECT_LE(excerpt.state().siblings.size(), 5U);
+}
+
+TEST(Excerpt, JobQueueCommandsTouchFewElements) {
+  const Collection list(with_elements(kTypeList, 1000));
+  expect_small_excerpt(list, What::kPop, {}, 1);
+  expect_small_excerpt(list, What::kPush, {"job"});
+  expect_small_excerpt(list, What::kRemoveEqual, {"e998"}, -1);
+  expect_small_excerpt(list, What::kRemoveEqual, {"e500"}, 0);
+  expect_small_excerpt(list, What::kListFind, {"e2", "1", "0"}, 1);
+
+  const Collection sorted(with_elements(kTypeSortedSet, 1000));
+  SortedRange range;
+  range.last = -999;
+  expect_small_excerpt(sorted, What::kTakeRange, {encode_range(range)});
+  range.by = SortedRange::By::kScore;
+  range.count = 1;
+  expect_small_excerpt(sorted, What::kRange, {encode_range(range)});
+  expect_small_excerpt(sorted, What::kTakeRange, {encode_range(range)});
+  expect_small_excerpt(sorted, What::kAddScored, {score_bytes(1), "job"});
+  expect_small_excerpt(sorted, What::kCount, {});
+
+  Copy copy(kActor);
+  copy.state = with_elements(kTypeStream, 400);
+  copy.write(kTypeStream, What::kCreateGroup, {"k", "g", kindred::bytes_of(StreamId{})}, -1);
+  const Collection stream(copy.state);
+  StreamTrim trim;
+  trim.by = StreamTrim::By::kLength;
+  trim.is_about = true;
+  trim.length = 310;
+  const std::string id(kindred::bytes_of(StreamId{5000, 0}));
+  expect_small_excerpt(stream, What::kAddEntry, {id, encode(trim), "fields"});
+  expect_small_excerpt(stream, What::kTrimEntries, {encode(trim)});
+  expect_small_excerpt(stream, What::kReadGroup, {"k", "g", "c"}, 1);
+  expect_small_excerpt(stream, What::kAcknowledge, {"k", "g", id});
+}
+
+}  // namespace
+}  // namespace kindred::staged_key_test
