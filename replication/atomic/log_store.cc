@@ -121,6 +121,9 @@ void LogStore::complete(LogRecord record, bool ok) {
     is_header_newest_ = std::exchange(record.entry, nullptr) == nullptr;
     durable_ = record;
   }
+  if (written_.serial < durable_.serial) {
+    written_ = durable_;  // An earlier write failed while this one was in progress.
+  }
   const LogIndex base = std::min(durable_.base.position.index, written_.base.position.index);
   while (!entries_.empty() && entries_.front().entry->position.index <= base) {
     free_slots_.push_back(entries_.front().slot);

@@ -501,15 +501,18 @@ bool Writes::is_strict(const Op& op) const {
   ++core_.metrics.restamped_writes;
   const AckSet first_acks = op.write.acks;
   parts_.requests.renew(op);
-  if (KINDRED_BUG(restamp_counts_old_acks)) {
-    op.write.acks = first_acks;
-  }
   op.write.phase = Phase::kLoadingAgain;
   State held;
-  parts_.own.load(op, &held, now, [this](Op& loaded, LoadStatus status, State& state, Now later) {
-    return status == LoadStatus::kLoaded ? apply_again(loaded, state, later)
-                                         : fail_unknown(loaded, later);
-  });
+  parts_.own.load(op, &held, now,
+                  [this, first_acks](Op& loaded, LoadStatus status, State& state, Now later) {
+                    // A write that a later one has replaced is not sent again, and ends with the
+                    // quorum that it had.
+                    if (loaded.write.is_replaced || KINDRED_BUG(restamp_counts_old_acks)) {
+                      loaded.write.acks = first_acks;
+                    }
+                    return status == LoadStatus::kLoaded ? apply_again(loaded, state, later)
+                                                         : fail_unknown(loaded, later);
+                  });
 }
 
 void Writes::apply_again(Op& op, State& state, Now now) {
