@@ -145,7 +145,7 @@ void Executor::run(Now now) {
 }
 
 bool Executor::try_execute(Request& request, Now now) {
-  if (!request.is_new && answer_from_history(request)) {
+  if (!request.is_new && !follows_queued(request) && answer_from_history(request)) {
     return true;
   }
   const Operation& operation = request.operation();

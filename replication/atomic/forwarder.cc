@@ -150,6 +150,15 @@ void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const 
                        Now now) {
   Queue& queue = queues_.at(partition);
   const auto request = queue.extract(sequence);
+  // If it ends before its predecessor, its successor has to wait for that one instead.
+  if (const Stamp before = request.mapped().message.after; queue.contains(before)) {
+    const auto successor =
+        std::find_if(queue.upper_bound(sequence), queue.end(),
+                     [sequence](const auto& one) { return one.second.message.after == sequence; });
+    if (successor != queue.end()) {
+      successor->second.message.after = before;
+    }
+  }
   if (queue.empty()) {
     queues_.erase(partition);
   }

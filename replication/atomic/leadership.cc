@@ -68,7 +68,8 @@ void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
 
 /// The log of a new layer starts only when the entries from before the split are truncated.
 bool Leadership::awaits_split(uint16_t partition, Now now) {
-  if (const LogReplica* own = find(partition); own != nullptr && own->log().promise().term != 0) {
+  LogReplica* own = find(partition);
+  if (own != nullptr && own->log().promise().term != 0) {
     return false;
   }
   bool awaits = false;
@@ -77,6 +78,9 @@ bool Leadership::awaits_split(uint16_t partition, Now now) {
     if (!earlier.is_settled() || log.entries().base().position.term != log.promise().term) {
       locator_.verify(log.partition(), now);
       awaits = true;
+    } else if (own != nullptr) {
+      // Only the earlier log knows which of the SETs from before the split were read.
+      own->log().history().forget({.sets = log.entries().base().horizon.sets});
     }
   });
   return awaits;

@@ -69,6 +69,9 @@ void LogReplica::on_find_leader(NodeId from, const FindLeader& request, Now now)
   if (request.is_transfer && request.failed_term != log_.promise().term) {
     return;
   }
+  if (request.is_last_resort && !context_.core.knows_time) {
+    return;  // This node has just started, and can lead in a moment.
+  }
   if (std::ranges::count(seekers_, from) == 0) {
     seekers_.push_back(from);
   }

@@ -27,6 +27,12 @@ set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_transactions_test
   COMMAND kindred-sim --seeds 40 --seconds 10 --clients serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)
-# In this seed a leader's log write fails while its next one is in progress.
-add_test(NAME sim_failed_log_write_test COMMAND kindred-sim --seeds 1 --first-seed 1174 --clients serial)
-set_tests_properties(sim_failed_log_write_test PROPERTIES TIMEOUT 120)
+
+# Seeds that once found a defect.
+function(kindred_serial_seed name seed)
+  add_test(NAME sim_${name}_test COMMAND kindred-sim --seeds 1 --first-seed ${seed} --clients serial)
+  set_tests_properties(sim_${name}_test PROPERTIES TIMEOUT 120)
+endfunction()
+kindred_serial_seed(failed_log_write 1174)
+kindred_serial_seed(pipeline_order_after_unknown_outcome 6356)
+kindred_serial_seed(set_across_partition_split 6906)
