@@ -60,7 +60,9 @@ class LeaderRequests {
 /// Whether the request's quorum overlaps every majority, so that the leader's rules apply to it.
 inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
   const size_t replicas = core.copies_of(op.key.partition());
-  const size_t written = op.quorum.write.needed;
+  const bool serves_new_list =
+      core.is_moving(op.key.partition()) && !core.reads_old(op.key.partition());
+  const size_t written = (serves_new_list ? op.quorum.write_new : op.quorum.write).needed;
   return 2 * written > replicas &&
          (op.kind == OpKind::kRead ? op.quorum.read.needed + written > replicas
                                    : is_write(op.kind));
