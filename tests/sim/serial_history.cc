@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 
 namespace kindred::sim {
@@ -177,6 +178,7 @@ class SerialModel {
   /// Whether pops of unknown outcome can account for the leaderless pushes that are gone.
   bool explains_missing_pushes();
   std::vector<int64_t> contents() const;
+  const std::vector<int64_t>& list(uint32_t key) const { return lists_[key]; }
   const std::vector<int64_t>& spent() const { return spent_; }
 
  private:
@@ -293,9 +295,66 @@ std::string token_text(int64_t value) {
          (increments == 0 ? "" : "+" + std::to_string(increments));
 }
 
+/// What pops and ranges reveal about the order of pushes. Without it, the search notices a wrong
+/// order only when the elements are read, and tries every permutation of concurrent pushes.
+class PushOrder {
+ public:
+  PushOrder() = default;
+  explicit PushOrder(const ResolvedHistory& history);
+
+  /// Whether `transaction` has pushed an element behind one that it is known to precede.
+  bool is_violated(const Required& transaction, const SerialModel& after) const;
+
+ private:
+  struct Element {
+    uint64_t present_us = 0;                     // it was in the list at this time or later
+    uint64_t popped_us = Transaction::kUnknown;  // it had been popped by this time
+    std::span<const int64_t> successors;         // in the last range that returned it
+  };
+
+  bool precedes(int64_t first, int64_t second) const;
+
+  std::map<int64_t, Element> elements_;  // by token
+};
+
+PushOrder::PushOrder(const ResolvedHistory& history) {
+  for (const Required& reader : history.required) {
+    for (const Command& command : reader.commands) {
+      if (command.kind == Verb::kPop) {
+        elements_[command.seen].present_us = reader.source->began_us;
+        elements_[command.seen].popped_us = reader.deadline_us;
+      }
+      for (size_t i = 0; i < command.elements.size(); ++i) {
+        Element& element = elements_[command.elements[i]];
+        element.present_us = reader.source->began_us;
+        element.successors = std::span(command.elements).subspan(i + 1);
+      }
+    }
+  }
+}
+
+bool PushOrder::precedes(int64_t first, int64_t second) const {
+  const auto a = elements_.find(first);
+  const auto b = elements_.find(second);
+  return a != elements_.end() && b != elements_.end() &&
+         (a->second.popped_us < b->second.present_us ||
+          std::ranges::count(a->second.successors, second) > 0);
+}
+
+bool PushOrder::is_violated(const Required& transaction, const SerialModel& after) const {
+  return std::ranges::any_of(transaction.commands, [&](const Command& command) {
+    const std::vector<int64_t>& list = after.list(command.key);
+    const auto pushed = std::ranges::find(list, command.token);
+    return pushed != list.end() && std::any_of(list.begin(), pushed, [&](int64_t earlier) {
+             return precedes(command.token, earlier);
+           });
+  });
+}
+
 class SerialSearch {
  public:
-  explicit SerialSearch(const ResolvedHistory& history) : history_(history) {}
+  explicit SerialSearch(const ResolvedHistory& history, PushOrder pushes = {})
+      : history_(history), pushes_(std::move(pushes)) {}
   SerialVerdict run(uint32_t keys);
 
  private:
@@ -315,6 +374,7 @@ class SerialSearch {
   SerialVerdict violation(const Prefix& longest, bool gave_up) const;
 
   const ResolvedHistory& history_;
+  const PushOrder pushes_;
   std::map<uint64_t, std::vector<std::vector<int64_t>>> visited_;  // the credits spent, by state
 };
 
@@ -421,7 +481,8 @@ SerialVerdict SerialSearch::run(uint32_t keys) {
       continue;
     }
     Prefix next{last.model, last.started, last.open};
-    if (!next.model.execute(at(index), at(last.open.front()).deadline_us)) {
+    if (!next.model.execute(at(index), at(last.open.front()).deadline_us) ||
+        pushes_.is_violated(at(index), next.model)) {
       continue;
     }
     std::erase(next.open, index);
@@ -482,6 +543,10 @@ SerialVerdict check_serializable(const std::vector<Transaction>& history, uint32
     const std::vector<Transaction> part =
         project(history, key < keys ? std::optional(key) : std::nullopt);
     const ResolvedHistory resolved(part, keys);
+    if (SerialSearch(resolved, PushOrder(resolved)).run(keys).violation.empty()) {
+      continue;
+    }
+    // Without pruning, the search stops at the first wrong result instead of at an earlier push.
     const SerialVerdict found = SerialSearch(resolved).run(keys);
     verdict.violation = found.violation;
     verdict.at_us = found.at_us;

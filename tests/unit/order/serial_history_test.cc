@@ -130,6 +130,15 @@ TEST_F(SerialHistory, AListKeepsItsElementsInOrder) {
   EXPECT_TRUE(may_leave(0));
 }
 
+TEST_F(SerialHistory, OrdersManyConcurrentPushesWithinItsBudget) {
+  std::vector<int64_t> reversed;
+  for (int64_t token = kA; token <= 12 * kA; token += kA) {
+    add(1, kOpen, {{kPush, kList, token}});
+    reversed.insert(reversed.begin(), token);
+  }
+  EXPECT_TRUE(may_leave(0, 0, reversed));
+}
+
 TEST_F(SerialHistory, ALeaderlessPushIsDeliveredExactlyOnce) {
   add(1, 2, {{kPush, kList, kA, 1}}).is_leaderless = true;
   add(3, 4, {{kPop, kList}});
