@@ -80,6 +80,7 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
   key.phase = WorkingKey::Phase::kLoading;
   const auto then = [this, &key](bool ok, Now later) {
     key.is_checked = ok;
+    key.checked_us = later.mono_us;
     key.phase = WorkingKey::Phase::kFailed;
     ok ? load(key, later) : context_.wake(log_.partition());
   };
@@ -261,7 +262,10 @@ void WorkingSet::tick(Now now, size_t queued) {
     WorkingKey& key = one->second;
     const bool is_needed = std::exchange(key.was_used, false) || keeps_all || key.is_locked ||
                            key.phase == WorkingKey::Phase::kLoading || has_unapplied_effects(key);
-    one = is_needed && key.phase != WorkingKey::Phase::kFailed ? std::next(one) : keys_.erase(one);
+    // If a check has timed out in this tick, the requests that wait for it have yet to see that.
+    const bool is_kept =
+        key.phase == WorkingKey::Phase::kFailed ? key.checked_us == now.mono_us : is_needed;
+    one = is_kept ? std::next(one) : keys_.erase(one);
   }
 }
 

@@ -19,10 +19,11 @@ struct WorkingKey {
 
   KeyHolder name;
   Phase phase = Phase::kLoading;
-  StagedKey current;       // includes all executed requests
-  StagedKey base;          // while `is_in_batch`: the version before the open batch
-  LogIndex logged_in = 0;  // the last entry with an effect on the key
-  Dot unobserved_set;      // a SET from outside the log that no request has read yet
+  StagedKey current;        // includes all executed requests
+  StagedKey base;           // while `is_in_batch`: the version before the open batch
+  LogIndex logged_in = 0;   // the last entry with an effect on the key
+  Dot unobserved_set;       // a SET from outside the log that no request has read yet
+  uint64_t checked_us = 0;  // when its last check ended
   bool is_in_batch = false;
   bool is_stale = false;    // the store has changed outside the log since the key was loaded
   bool is_unsure = false;   // a majority is not known to hold what was loaded
