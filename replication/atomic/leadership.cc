@@ -39,6 +39,8 @@ Leadership::~Leadership() = default;
 
 LogReplica& Leadership::open(uint16_t partition) {
   replicas_.resize(core_.copies.size());
+  idle_.resize(replicas_.size());
+  idle_[partition].reset();
   if (replicas_[partition] == nullptr) {
     replicas_[partition] = std::make_unique<LogReplica>(context_, partition);
   }
@@ -64,6 +66,13 @@ void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
       visit(*replica);
     }
   }
+}
+
+/// Returns null if the replica is not idle, or if earlier layers have to be searched too.
+const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
+  const bool is_first_layer = partition < core_.partitions().slot_partitions();
+  return is_first_layer && partition < idle_.size() && idle_[partition] ? &*idle_[partition]
+                                                                        : nullptr;
 }
 
 /// The log of a new layer starts only when the entries from before the split are truncated.
@@ -190,6 +199,7 @@ void Leadership::on_stored(StoreToken token, bool ok) {
 }
 
 void Leadership::on_new_cluster(Now now) {
+  idle_.assign(idle_.size(), std::nullopt);
   locator_.restart_searches(now);
   for (const auto& replica : replicas_) {
     if (replica != nullptr) {
@@ -236,9 +246,11 @@ void Leadership::run_replica(uint16_t partition, Now now) {
   if (replica == nullptr) {
     return;
   }
+  idle_[partition].reset();
   if (holds(partition)) {
     replica->run(now);
     if (replica->is_idle()) {
+      idle_[partition] = IdleReplica{replica->log().promise().term, replica->acks_as_leader()};
       active_.erase(partition);
     } else {
       active_[partition] = replica->is_busy();
@@ -334,6 +346,9 @@ bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) co
 }
 
 PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
+  if (find_idle(partition) != nullptr) {
+    return {};
+  }
   Pending found;
   for_each_layer(partition, [&](const LogReplica& replica) {
     if (!found && !KINDRED_BUG(get_ignores_pending)) {
@@ -356,13 +371,18 @@ bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
 }
 
 void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
+  if (const IdleReplica* idle = find_idle(key.partition); idle != nullptr) {
+    ack->term = idle->term;
+    ack->is_leader = idle->is_leader;
+    return;
+  }
   for_each_layer(key.partition,
                  [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
   if (LogReplica* replica = find(key.partition);
-      replica != nullptr && replica->executor() != nullptr) {
+      replica != nullptr && !idle_[key.partition] && replica->executor() != nullptr) {
     replica->executor()->working_set().on_key_changed(key);
   }
 }

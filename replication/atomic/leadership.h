@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "replication/atomic/forwarder.h"
@@ -59,6 +60,13 @@ class Leadership final : public PartitionLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
+  /// All that plain requests need to know about an idle replica. Reading it from the LogReplica
+  /// would cost each GET and SET several cache misses.
+  struct IdleReplica {
+    Term term = 0;
+    bool is_leader = false;
+  };
+
   LogReplica* find(uint16_t partition) const {
     return partition < replicas_.size() ? replicas_[partition].get() : nullptr;
   }
@@ -66,6 +74,7 @@ class Leadership final : public PartitionLogs {
   bool holds(uint16_t partition) const;
   template <typename Visit>
   void for_each_layer(uint16_t partition, Visit visit) const;
+  const IdleReplica* find_idle(uint16_t partition) const;
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
   bool awaits_split(uint16_t partition, Now now);
   void receive_request(NodeId from, const LeaderMessage& message, const ExecuteRequest& request,
@@ -81,6 +90,8 @@ class Leadership final : public PartitionLogs {
   KeyChecks key_checks_;
   LogContext context_;
   std::vector<std::unique_ptr<LogReplica>> replicas_;  // by partition; most are null
+  /// By partition. An element is reset before its replica's log or role can change.
+  std::vector<std::optional<IdleReplica>> idle_;
   /// The partitions that need ticks, and whether they need every one (LogReplica::is_busy()).
   boost::container::flat_map<uint16_t, bool> active_;
   uint64_t cleanup_at_us_ = 0;

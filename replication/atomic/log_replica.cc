@@ -338,14 +338,18 @@ LogIndex LogReplica::pending(const KeyRef* key) const {
   return through;
 }
 
+bool LogReplica::acks_as_leader() const {
+  if (KINDRED_BUG(set_acked_by_new_leader)) {
+    return log_.promise().leader == context_.core.self;
+  }
+  return leader_ && leader_->executor() != nullptr && leader_->is_established();
+}
+
 void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
   const Executor* running = leader_ ? leader_->executor() : nullptr;
   if (key.partition == log_.partition()) {
     ack->term = log_.promise().term;
-    ack->is_leader = running != nullptr && leader_->is_established();
-    if (KINDRED_BUG(set_acked_by_new_leader)) {
-      ack->is_leader = log_.promise().leader == context_.core.self;
-    }
+    ack->is_leader = acks_as_leader();
   }
   if (KINDRED_BUG(set_below_pending)) {
     return;

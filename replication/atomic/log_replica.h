@@ -41,6 +41,8 @@ class LogReplica {
   LogIndex pending(const KeyRef* key) const;
   /// See PartitionLogs::annotate().
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
+  /// Whether this replica's acknowledgement of a plain write counts as the leader's.
+  bool acks_as_leader() const;
   /// Whether the last promised term is of the current epoch and has committed an entry.
   bool is_settled() const;
 
