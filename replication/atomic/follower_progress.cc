@@ -82,7 +82,9 @@ bool FollowerProgress::is_lagging(const Follower& follower) const {
 }
 
 bool FollowerProgress::is_settled(const Follower& follower) const {
-  return !is_lagging(follower) && follower.known.base == log_.entries().last().index;
+  // Key checks skip a recovering follower, so the leader has to notice the end of its bootstrap.
+  return !is_lagging(follower) && !follower.known.is_recovering &&
+         follower.known.base == log_.entries().last().index;
 }
 
 void FollowerProgress::send(Now now) {

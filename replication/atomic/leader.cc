@@ -188,6 +188,9 @@ bool Leader::can_continue(Now now) const {
 }
 
 bool Leader::is_progressing(Now now) const {
+  if (executor_->working_set().are_checks_failing(now)) {
+    return false;  // Each queued procedure would take a full timeout to fail.
+  }
   if (awaits_majority() || is_log_full() || !is_established()) {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
            (log_.is_applying() && !context_.core.long_loads.empty());

@@ -73,7 +73,11 @@ WorkingKey* WorkingSet::acquire(const KeyRef& name, Use use, Now now) {
 }
 
 void WorkingSet::check(const KeyRef& key, KeyChecks::Then then, Now now) {
-  context_.key_checks.start(key, has_promised_, std::move(then), now);
+  auto on_result = [this, then = std::move(then)](bool ok, Now later) {
+    failing_until_us_ = ok ? 0 : later.mono_us + context_.request_timeout_us();
+    then(ok, later);
+  };
+  context_.key_checks.start(key, has_promised_, std::move(on_result), now);
 }
 
 void WorkingSet::check_and_load(WorkingKey& key, Now now) {

@@ -54,6 +54,8 @@ class WorkingSet {
   const WorkingKey* find(const KeyRef& key) const;
   /// Reconciles the stored key with a majority. `then` may be called within this call.
   void check(const KeyRef& key, KeyChecks::Then then, Now now);
+  /// Whether the last check failed, and did so within the last request timeout.
+  bool are_checks_failing(Now now) const { return now.mono_us < failing_until_us_; }
   void on_key_changed(const KeyRef& key);
 
   /// An atomic request of the open batch depends on the key.
@@ -111,6 +113,7 @@ class WorkingSet {
   std::map<NodeId, PeerMerge> merges_;
   size_t merges_missing_;  // until the store includes that of a majority
   uint64_t evict_at_us_ = 0;
+  uint64_t failing_until_us_ = 0;
   CallbackGuard guard_;
 };
 

@@ -52,5 +52,38 @@ TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
   EXPECT_TRUE(is_sent);
 }
 
+using KeyCheckRules = LeaderCluster;
+
+TEST_F(KeyCheckRules, FailingChecksDoNotExtendDeadlines) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return !std::holds_alternative<LeaderMessage>(message);
+  };
+  advance_epoch();
+  ClientToken last = 0;
+  for (uint64_t number = 10; number < 16; ++number) {
+    Operation operation = increment();
+    operation.key = world_.key(number);
+    last = submit(4, procedure({operation}));
+    pass_ms(20);
+  }
+  EXPECT_TRUE(
+      run_until([&] { return is_answered(last); }, 3ULL * ShardConfig().request_timeout_ms));
+}
+
+TEST_F(KeyCheckRules, IdleLeaderNoticesTheEndOfABootstrap) {
+  world_.drops = [](NodeId from, NodeId, const Message& message) {
+    return from == 2 && !std::holds_alternative<LeaderMessage>(message);
+  };
+  restart_with_empty_disk(2);
+  run(1, increment(kOther));
+  pass_ms(1000);
+  world_.drops = nullptr;
+  ASSERT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
+  pass_ms(1000);
+  run(1, set(std::string(8192, 'x')));  // A value of this size is checked before it is modified.
+  take_down(3);
+  run(1, modify(Modification::kAppend, "y"));
+}
+
 }  // namespace
 }  // namespace kindred::leader_test
