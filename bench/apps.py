@@ -3,6 +3,7 @@ The clients are spread over all three nodes. The exit code is 1 if a client saw 
 
   bullmq          three producers and three workers under one hash tag, each with 50 jobs at once
   bullmq-backlog  the same, with 20,000 jobs waiting at the start
+  bullmq-workers  BullMQ without and with a hash tag, with 3 to 150 jobs running at once
   sidekiq         three producers and three workers of 10 threads
   limiter         a sliding-window rate limiter in MULTI: 48 connections, 100 users
   stream          a consumer group: 48 producers and 48 consumers that acknowledge each entry
@@ -34,6 +35,8 @@ SCRIPT = "redis.call('SET', KEYS[2], 'value') return redis.call('INCR', KEYS[1])
 SCRIPT_CLIENTS = (3, 12, 48, 150, 600)
 QUICK_SCRIPT_CLIENTS = (3, 150, 600)
 SCRIPT_SCALING_MIN = 0.8
+BULLMQ_WORKERS = (3, 12, 48, 150)
+QUICK_BULLMQ_WORKERS = (3, 150)
 READY_TIMEOUT_S = 600
 NODE = ("node", servers.ROOT / "bench" / "clients" / "workloads.js")
 SIDEKIQ = servers.ROOT / "bench" / "clients" / "sidekiq_jobs.rb"
@@ -50,7 +53,7 @@ class Workload:
     setup_command: tuple = ()
 
 
-BULLMQ = Workload(18_000, (*NODE, "bullmq-producer"), (*NODE, "bullmq-worker"))
+BULLMQ = Workload(18_000, (*NODE, "bullmq-producer"), (*NODE, "bullmq-worker", 50))
 WORKLOADS = {
     "bullmq": BULLMQ,
     "bullmq-backlog": dataclasses.replace(BULLMQ, setup_program=(*NODE, "bullmq-backlog", 20_000)),
@@ -165,6 +168,16 @@ def compare_scripts(quick, repetitions):
     return rates
 
 
+def compare_bullmq_workers(quick, repetitions):
+    rates = []
+    for workers in QUICK_BULLMQ_WORKERS if quick else BULLMQ_WORKERS:
+        for name, prefix, jobs in (("untagged", "bull", 1080), ("tagged", "{bull}", 7200)):
+            node = ("env", f"BULL_PREFIX={prefix}", *NODE)
+            workload = Workload(jobs, (*node, "bullmq-producer"), (*node, "bullmq-worker", workers // NODES))
+            rates.append(compare(f"{name}, {workers} workers", functools.partial(run_workload, workload, quick), repetitions))
+    return rates
+
+
 def main():
     parser = argparse.ArgumentParser(prog="./kindred bench apps", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -172,7 +185,7 @@ def main():
     parser.add_argument("--quick", action="store_true", help="one short run of each workload")
     parser.add_argument("--repetitions", type=int, help="pairs of runs, of which the median counts (3)")
     options = parser.parse_args()
-    known = [*WORKLOADS, "scripts"]
+    known = [*WORKLOADS, "bullmq-workers", "scripts"]
     names = options.names or known
     if unknown := set(names) - set(known):
         parser.error(f"unknown workload {unknown.pop()}; choose from {', '.join(known)}")
@@ -184,6 +197,8 @@ def main():
     for name in names:
         if name == "scripts":
             rates += compare_scripts(options.quick, repetitions)
+        elif name == "bullmq-workers":
+            rates += compare_bullmq_workers(options.quick, repetitions)
         else:
             rates.append(compare(name, functools.partial(run_workload, WORKLOADS[name], options.quick), repetitions, RATIO_MIN))
     return 1 if None in rates else 0

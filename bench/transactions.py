@@ -1,49 +1,128 @@
-"""What MULTI costs a pipeline: bench/transactions.py [--repetitions N].
+"""Measures transactions across partitions on three default nodes, in about a minute.
+Each row alternates between two variants and reports the medians. The exit code is 1 if a client saw an error.
 
-Three nodes with the default engine. python3-redis sends so many SETs in its default pipeline, which is
-a transaction, and in a plain one, in turn; the figure is the median of the ratios. Once the keys are of
-any partition, and once they share a hash tag, so that each transaction runs as one.
+  latency    an uncontended transaction on two partitions, against one on a single partition
+  multi      redis-py's default pipeline (MULTI) of 1,000 SETs, against a plain pipeline
+  large      the same with 100,000 SETs
+  order      a plain pipeline with pipeline-order strict, against partition
+  contended  3 to 600 clients run a script on the same two keys, without and with a hash tag
 """
 
 import argparse
+import functools
 import statistics
 import time
 
 import redis
 import servers
+from apps import NODES, Run
+from harness.placement import Placement
+from harness.wait import wait_until
 
-GOAL = 1.5
-KEYS = (("any partition", "key:{}", 1000), ("one partition", "{{tag}}key:{}", 1000))
+RATIO_MAX = 3
+SCRIPT = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])"
+CLIENTS = (3, 12, 48, 150, 600)
+KEY_PAIRS = 30
+KEY_PATTERNS = {"any partitions": "key:{}", "one partition": "{{tag}}key:{}"}
 
 
-def seconds(client, key, writes, transaction):
+def milliseconds(function):
     began = time.perf_counter()
-    with client.pipeline(transaction=transaction) as pipeline:
-        for number in range(writes):
-            pipeline.set(key.format(number), "value")
-        if not all(pipeline.execute()):
-            raise RuntimeError("a SET was not done")
-    return time.perf_counter() - began
+    function()
+    return (time.perf_counter() - began) * 1000
+
+
+def heading(title, first, second):
+    print(f"\n{title:36}{first:>16}{second:>16}{'ratio':>8}")
+
+
+def row(name, first, second, goal=None):
+    verdict = "" if goal is None else f"   {'within' if first / second <= goal else 'ABOVE'} {goal}"
+    print(f"  {name:34}{first:16,.2f}{second:16,.2f}{first / second:8.2f}{verdict}", flush=True)
+
+
+def compare(name, variants, goal=None):
+    """`variants` is a list of pairs of functions to time."""
+    times = [[milliseconds(function) for function in pair] for pair in variants]
+    row(name, *map(statistics.median, zip(*times)), goal)
+
+
+class Benchmarks:
+    def __init__(self, cluster, quick):
+        self._cluster, self._quick = cluster, quick
+        self._repetitions = 3 if quick else 21
+        self._client = redis.Redis(port=cluster.ports[0], socket_timeout=120)
+        self._write("key:{}", 3000, True)  # This elects the leaders of all partitions.
+
+    def _write(self, pattern, count, transaction):
+        pipeline = self._client.pipeline(transaction=transaction)
+        for number in range(count):
+            pipeline.set(pattern.format(number), "value")
+        pipeline.execute()
+
+    def latency(self):
+        heading("Latency, ms", "two partitions", "one partition")
+        keys = Placement(self._cluster).keys("latency", 2 * KEY_PAIRS)
+        for name, run in (("script", lambda a, b: self._client.eval(SCRIPT, 2, a, b)),
+                          ("MULTI", lambda a, b: self._client.pipeline().incr(a).incr(b).execute())):
+            variants = [(functools.partial(run, a, b), functools.partial(run, a, f"{{{a}}}b"))
+                        for a, b in zip(keys[::2], keys[1::2])]
+            compare(name, variants * self._repetitions, RATIO_MAX)
+
+    def _compare_multi(self, count, repetitions, goal=None):
+        heading(f"{count:,} SETs, ms", "MULTI", "plain")
+        for name, pattern in KEY_PATTERNS.items():
+            compare(name, [[functools.partial(self._write, pattern, count, multi) for multi in (True, False)]] * repetitions, goal)
+
+    def multi(self):
+        self._compare_multi(1000, self._repetitions, RATIO_MAX)
+
+    def large(self):
+        self._compare_multi(100_000, 1)
+
+    def order(self):
+        def write(pattern, order):
+            self._client.config_set("pipeline-order", order)
+            self._write(pattern, 1000, False)
+
+        heading("1,000 pipelined SETs, ms", "strict", "partition")
+        for name, pattern in KEY_PATTERNS.items():
+            compare(name, [[functools.partial(write, pattern, order) for order in ("strict", "partition")]] * (self._repetitions // 3))
+
+    def contended(self):
+        heading("Contended scripts a second", "two partitions", "one partition")
+        for clients in CLIENTS[::4] if self._quick else CLIENTS:
+            a, b = Placement(self._cluster).keys(f"contended{clients}", 2)
+            row(f"{clients} clients", self._script_rate(clients, a, b), self._script_rate(clients, f"{{{a}}}a", f"{{{a}}}b"))
+
+    def _script_rate(self, clients, *keys):
+        """redis-benchmark exits at the first error reply, which fails the run."""
+        def completed():
+            run.check_programs()
+            return int(self._client.get(keys[0]) or 0)
+
+        with Run(self._cluster) as run:
+            for port in run.ports:
+                run.start(port, "redis-benchmark", "-p", port, "--csv", "-c", clients // NODES, "-n", 10**9, "EVAL", SCRIPT, 2, *keys)
+            wait_until(lambda: completed() > clients, 60, "the clients are running")
+            rate, _ = run.measure(completed, 0.5 if self._quick else 2)
+        self._client.eval(SCRIPT, 2, *keys)  # This waits for the scripts that are still queued.
+        return rate
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--repetitions", type=int, default=21)
+    known = ("latency", "multi", "order", "contended", "large")
+    parser = argparse.ArgumentParser(prog="./kindred bench transactions", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="only these benchmarks")
+    parser.add_argument("--quick", action="store_true", help="fewer repetitions")
     options = parser.parse_args()
-    cluster = servers.Subject("transactions", (), nodes=3, directives={}).servers()
-    try:
-        cluster.start()
-        client = redis.Redis(port=cluster.ports[0])
-        for name, key, writes in KEYS:
-            pairs = [(seconds(client, key, writes, True),
-                      seconds(client, key, writes, False))
-                     for _ in range(options.repetitions)]
-            with_multi, without = (statistics.median(times) * 1000 for times in zip(*pairs))
-            ratio = statistics.median(pair[0] / pair[1] for pair in pairs)
-            print(f"{name}: {writes} SETs {with_multi:.1f} ms with MULTI, {without:.1f} ms "
-                  f"without: x {ratio:.2f} (goal {GOAL})")
-    finally:
-        cluster.destroy()
+    if unknown := set(options.names) - set(known):
+        parser.error(f"unknown benchmark {unknown.pop()}; choose from {', '.join(known)}")
+    with servers.Subject("transactions", (), nodes=NODES).servers() as cluster:
+        benchmarks = Benchmarks(cluster, options.quick)
+        for name in options.names or known:
+            getattr(benchmarks, name)()
 
 
 if __name__ == "__main__":

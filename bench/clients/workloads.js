@@ -3,10 +3,10 @@ const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const Redis = require("ioredis");
 
-const CONCURRENCY = 50; // BullMQ jobs that one process adds or runs at once
+const CONCURRENCY = 50; // BullMQ jobs that one process adds at once
 const CONNECTIONS = 16; // of one process, in the other workloads
 const REPORT_EVERY_MS = 20;
-const bull = { prefix: "{bull}", connection: { url: process.env.REDIS_URL } };
+const bull = { prefix: process.env.BULL_PREFIX ?? "{bull}", connection: { url: process.env.REDIS_URL } };
 const payload = "x".repeat(100);
 let done = 0;
 
@@ -59,9 +59,9 @@ const roles = {
     await distribute(Array(CONCURRENCY).fill(queue), count, () => queue.add("job", { payload }));
   },
 
-  async "bullmq-worker"() {
+  async "bullmq-worker"(concurrency) {
     const { Worker } = require("bullmq");
-    const worker = new Worker("jobs", async () => {}, { ...bull, concurrency: CONCURRENCY, autorun: false });
+    const worker = new Worker("jobs", async () => {}, { ...bull, concurrency, autorun: false });
     worker.on("error", fail).on("failed", (_, error) => fail(error)).on("completed", () => done++);
     await worker.waitUntilReady();
     await ready();

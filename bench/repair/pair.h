@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <cstdlib>
 #include <deque>
 #include <functional>
 #include <map>
@@ -44,6 +45,7 @@ class Side final : public ShardPorts {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
+  void post(StepMail /*mail*/) override { std::abort(); }  // each node has only one shard
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void reply_repair(RepairToken token, const RepairReport& report) override;

@@ -26,7 +26,7 @@ enum class FrameKind : uint8_t {
 
 /// The version of everything that nodes send to each other. Every frame header carries it, so nodes
 /// of different versions refuse each other at the first frame of a link.
-inline constexpr uint8_t kProtocolVersion = 2;
+inline constexpr uint8_t kProtocolVersion = 3;
 inline constexpr size_t kFrameHeaderBytes = 48;
 /// Above the longest value that a client may send (proto-max-bulk-len), its key and its siblings.
 inline constexpr uint32_t kFramePayloadBytesMax = 1U << 30;

@@ -63,12 +63,14 @@ class BodyWriter {
   void write(const std::unsigned_integral auto& number) { output_.varint(number); }
   void write(const Value& value) { output_.sized(value.bytes()); }
   void write(const KeyHolder& key) { output_.sized(key.ref().key); }
+  void write(const OwnedOperation& operation) { output_.add(operation); }
+  void write(const Outcome& outcome) { output_.add(outcome); }
   void write(const SharedEntry& entry) { write(*entry); }
   template <typename T>
   void write(const std::shared_ptr<const T>& optional) {
     write(optional != nullptr);
     if (optional != nullptr) {
-      output_.add(*optional);
+      write(*optional);
     }
   }
   template <typename T>
@@ -156,6 +158,14 @@ class BodyReader {
       outcome->state.own();
       outcome->value.own();
       result = std::move(outcome);
+    }
+  }
+  template <typename T>
+  void read(std::shared_ptr<const T>& optional) {
+    if (bytes_.boolean()) {
+      auto value = std::make_shared<T>();
+      read(*value);
+      optional = std::move(value);
     }
   }
   template <typename T>

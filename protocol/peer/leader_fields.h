@@ -66,19 +66,44 @@ void fields(Io& io, Of<Io, AppendReply>& reply) {
 }
 
 template <typename Io>
+void fields(Io& io, Of<Io, TransactionStep>& step) {
+  io.choice(step.kind, TransactionStep::Kind::kWound);
+  io.wide(step.incarnation, step.age.began);
+  io(step.age.home, step.transaction, step.number, step.now_ms, step.surely_ms);
+  io(step.keys, step.effects);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, LockedKey>& key) {
+  io(key.is_copied, key.fingerprint, key.expired_ms);
+  io.shared(key.record);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, StepReply>& reply) {
+  io.choice(reply.status, StepReply::Status::kCommitted);
+  io.wide(reply.incarnation);
+  io(reply.has_waited, reply.above, reply.keys);
+}
+
+template <typename Io>
 void fields(Io& io, Of<Io, ExecuteRequest>& request) {
   io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
   io.wide(request.requester, request.leader, request.after, request.finished_below);
   io(request.term, request.id, request.attempt, request.is_in_doubt);
-  io(request.replicas, request.synced, request.dot);
+  io(request.replicas, request.synced, request.dot, request.step);
   io(request.operation);  // must be last, because its value extends to the end of the message
+  io.check([&] {
+    return request.step == nullptr || request.step->kind != TransactionStep::Kind::kRun ||
+           request.operation != nullptr;
+  });
 }
 
 template <typename Io>
 void fields(Io& io, Of<Io, ExecuteReply>& reply) {
   io.choice(reply.status, ExecuteReply::Status::kUnknown);
   io.wide(reply.requester);
-  io(reply.id, reply.attempt, reply.outcome);
+  io(reply.id, reply.attempt, reply.step, reply.outcome);
   io.check(
       [&] { return (reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr); });
 }

@@ -88,7 +88,8 @@ char* store_body(char* to, const Fetch& message) {
   to = store_varint(to, message.epoch);
   to = store_le(to, static_cast<uint8_t>((message.full_state ? fetch_flag::kFullState : 0) |
                                          (message.from_hints ? fetch_flag::kFromHints : 0) |
-                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0)));
+                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0) |
+                                         (message.is_leaderless ? fetch_flag::kLeaderless : 0)));
   return store_bytes(to, message.key.key);
 }
 

@@ -52,7 +52,8 @@ namespace fetch_flag {
 inline constexpr uint8_t kFullState = 1;
 inline constexpr uint8_t kFromHints = 2;
 inline constexpr uint8_t kUnlessLarge = 4;
-inline constexpr uint8_t kAll = kFullState | kFromHints | kUnlessLarge;
+inline constexpr uint8_t kLeaderless = 8;
+inline constexpr uint8_t kAll = kFullState | kFromHints | kUnlessLarge | kLeaderless;
 }  // namespace fetch_flag
 
 /// Bits of the flag byte of an outcome, and of a replica's report in it.

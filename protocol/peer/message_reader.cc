@@ -144,6 +144,7 @@ bool MessageReader::read_fetch(ByteReader& body) {
   message.full_state = (flags & fetch_flag::kFullState) != 0;
   message.from_hints = (flags & fetch_flag::kFromHints) != 0;
   message.unless_large = (flags & fetch_flag::kUnlessLarge) != 0;
+  message.is_leaderless = (flags & fetch_flag::kLeaderless) != 0;
   message.key = key_of(body.rest());
   return body.complete();
 }

@@ -128,7 +128,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
 }
 
 bool load_outcome(ByteReader& body, Outcome* outcome) {
-  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kNoRoomForRecord);
+  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kLocksLost);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
   outcome->unmet = read_enum(body, QuorumPart::kCopies, QuorumPart::kDurable);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
-#include "replication/atomic/majority.h"
 #include "replication/ring/invariant.h"
 #include "replication/types/outcome_bytes.h"
 
@@ -12,9 +11,6 @@ namespace kindred {
 
 namespace {
 
-// These bound the size of an entry and the time for which one partition occupies its worker.
-constexpr size_t kBatchOperationsMax = 2048;
-constexpr size_t kEntryBytesTarget = size_t{512} << 10;
 constexpr size_t kLoggedReplyBytesMax = size_t{1} << 20;
 /// Replies of reads accumulate outside the limit on entries, so fewer of them are kept.
 constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
@@ -39,53 +35,56 @@ bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, S
 
 Executor::Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
                    uint64_t time_ms)
-    : context_(context),
-      log_(log),
-      resolve_(resolve_by(context.core.ports)),
-      working_set_(context, log, std::move(has_promised)),
-      time_ms_(time_ms) {}
+    : term_(context, log, std::move(has_promised), time_ms),
+      decisions_(term_),
+      participants_(term_) {}
 
 void Executor::reply(const Request& request, ExecuteReply::Status status) {
   const ExecuteRequest& message = request.message;
-  context_.network.send(
-      request.reply_to, log_.partition(),
+  const bool is_done = status == ExecuteReply::Status::kDone;
+  term_.context.network.send(
+      request.reply_to, term_.partition(),
       ExecuteReply{message.requester, message.id, message.attempt, status,
-                   status == ExecuteReply::Status::kDone ? request.outcome : nullptr},
+                   is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr},
       request.transfer);
 }
 
 void Executor::on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
-                          bool is_log_progressing) {
+                          bool is_log_progressing, Now now) {
   const auto known = requests_.find(message.id);
   if (known == requests_.end()) {
-    return admit(from, transfer, message);
+    return admit(from, transfer, message, now);
   }
   Request& request = known->second;
   if (message.attempt > request.message.attempt) {
     request.message.attempt = message.attempt;
     request.reply_to = from;
   }
-  if (message.operation == nullptr && is_log_progressing) {
+  if (message.is_query() && is_log_progressing) {
     reply(request, ExecuteReply::Status::kInProgress);
   }
 }
 
 const Value* Executor::earlier_outcome(const RequestId& id) const {
-  const Value* logged = log_.history().find(id);
+  const Value* logged = term_.log.history().find(id);
   if (logged == nullptr) {
     logged = being_logged_.find(id);
   }
   return logged != nullptr ? logged : unlogged_.find(id);
 }
 
-void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message) {
-  ShardCore& core = context_.core;
+void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now) {
+  ShardCore& core = term_.core;
   Request arrived;
   arrived.message = message;
   arrived.reply_to = from;
   arrived.transfer = transfer;
-  if (message.operation == nullptr) {
+  if (message.is_query()) {
     return reply(arrived, ExecuteReply::Status::kMissing);
+  }
+  if (message.step != nullptr) {
+    participants_.admit(*message.step, now);
+    return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
   }
   const RequestId predecessor{message.id.source, message.after};
   const bool is_early = message.after != 0 && !requests_.contains(predecessor) &&
@@ -98,10 +97,11 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   const Operation& operation = request.operation();
   if (operation.modification == Modification::kProcedure) {
     request.procedure = core.ports.make_procedure(operation);
+    announce_if_large(term_.core, request.procedure.get());
   }
   is_scan_due_ = is_scan_due_ || operation.kind != OpKind::kModify;
   if (operation.turn() != 0) {
-    const uint64_t ticket = context_.make_token(IdKind::kLog, log_.partition());
+    const uint64_t ticket = term_.context.make_token(IdKind::kLog, term_.partition());
     held_.emplace(ticket, message.id);
     core.woken_tries.hold(operation.key.hash, operation.turn(), ticket);
   } else {
@@ -115,10 +115,6 @@ void Executor::release(uint64_t ticket) {
   }
 }
 
-bool Executor::is_batch_full() const {
-  return open_operations_ >= kBatchOperationsMax || open_bytes_ >= kEntryBytesTarget;
-}
-
 bool Executor::follows_queued(const Request& request) const {
   if (request.message.after == 0) {
     return false;
@@ -127,20 +123,52 @@ bool Executor::follows_queued(const Request& request) const {
   return predecessor != requests_.end() && predecessor->second.phase == Phase::kQueued;
 }
 
-void Executor::run(Now now) {
-  if (working_set_.is_sealing()) {
+void Executor::run(LogIndex relog_through, Now now) {
+  if (term_.working_set.is_sealing()) {
     return;
   }
-  if (!queue_.empty()) {
-    working_set_.merge_partition(now);
+  if (!std::exchange(is_restored_, true)) {
+    participants_.restore();
+    decisions_.restore();
   }
-  if (Request* procedure = running_; procedure != nullptr && run_procedure(*procedure, now)) {
-    queue_.erase(std::ranges::find(queue_, procedure));
+  if (!queue_.empty() || !concurrent_.empty()) {
+    term_.working_set.merge_partition(now);
+  }
+  participants_.run(relog_through, now);
+  run_concurrent(now);
+  run_queue(now);
+  decisions_.run(relog_through, now);
+}
+
+void Executor::run_concurrent(Now now) {
+  for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
+    Request& request = **next;
+    const bool is_executed = request.message.step != nullptr ? run_step(request, now)
+                             : request.run != nullptr        ? run_procedure(request, now)
+                                                             : run_operation(request, now);
+    next = is_executed ? concurrent_.erase(next) : std::next(next);
+  }
+}
+
+void Executor::run_queue(Now now) {
+  // Returns the position after the request.
+  const auto move_on = [this](std::list<Request*>::iterator position, bool is_executed) {
+    const auto after = std::next(position);
+    if (is_executed) {
+      queue_.erase(position);
+    } else if ((*position)->is_concurrent) {
+      concurrent_.splice(concurrent_.end(), queue_, position);
+    }
+    return after;
+  };
+  if (running_ != nullptr && !term_.batch.is_full()) {
+    const auto position = std::ranges::find(queue_, running_);
+    move_on(position, run_procedure(**position, now));
   }
   const bool scans_all = std::exchange(is_scan_due_, false);
   for (auto next = queue_.begin();
-       next != queue_.end() && !is_batch_full() && (running_ == nullptr || scans_all);) {
-    next = *next != running_ && try_execute(**next, now) ? queue_.erase(next) : std::next(next);
+       next != queue_.end() && !term_.batch.is_full() && (running_ == nullptr || scans_all);) {
+    next = move_on(next, *next != running_ && try_execute(**next, now));
   }
 }
 
@@ -153,27 +181,22 @@ bool Executor::try_execute(Request& request, Now now) {
   const bool is_executable = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                              operation.kind == OpKind::kModify;
   if (!is_executable || (is_procedure && request.procedure == nullptr) ||
-      operation.key.partition != log_.partition() || operation.key.hint_for != 0) {
+      operation.key.partition != term_.partition() || operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
   }
   // The keys of all queued requests load in parallel, whatever the requests wait for.
   if (!load_declared_keys(request, now) || follows_queued(request)) {
     return false;
   }
-  if (running_ != nullptr && operation.kind != OpKind::kRead) {
-    const bool is_atomic = operation.kind == OpKind::kModify || is_procedure;
-    const WorkingKey* key = is_atomic ? nullptr : working_set_.find(operation.key);
-    if (is_atomic || (key != nullptr && key->is_locked)) {
-      const OutcomeCode busy = running_->procedure->busy_error();
-      return busy != OutcomeCode::kOk && complete(request, failure(busy));
-    }
+  if (running_ != nullptr && (operation.kind == OpKind::kModify || is_procedure)) {
+    const OutcomeCode busy = running_->run->attempt()->locks().error_for_waiters();
+    return busy != OutcomeCode::kOk && complete(request, failure(busy));
   }
   if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
-      context_.core.awaited.has_takers(operation.key.hash)) {
+      term_.core.awaited.has_takers(operation.key.hash)) {
     return complete(request, Outcome{});
   }
-  return is_procedure ? running_ == nullptr && run_procedure(request, now)
-                      : run_operation(request, now);
+  return is_procedure ? run_procedure(request, now) : run_operation(request, now);
 }
 
 bool Executor::answer_from_history(Request& request) {
@@ -189,10 +212,10 @@ bool Executor::answer_from_history(Request& request) {
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
   const bool may_be_forgotten = request.message.is_in_doubt &&
-                                id.sequence <= log_.history().horizon().requests &&
+                                id.sequence <= term_.log.history().horizon().requests &&
                                 !KINDRED_BUG(forgotten_request_repeated);
-  const bool is_finished =
-      log_.history().is_finished(id) || unlogged_.is_finished(id) || being_logged_.is_finished(id);
+  const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
+                           being_logged_.is_finished(id);
   return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
 }
 
@@ -203,32 +226,13 @@ bool Executor::load_declared_keys(Request& request, Now now) {
   const auto use = request.operation().kind == OpKind::kModify ? WorkingSet::Use::kAtomic
                                                                : WorkingSet::Use::kPlain;
   for (size_t i = request.loaded_keys; i < keys.size(); ++i) {
-    const KeyRef key = context_.core.placed(keys[i]);
-    const WorkingKey* known = running_ != nullptr ? working_set_.find(key) : nullptr;
-    const bool is_loaded = key.partition != log_.partition() ||
-                           (known != nullptr && known->is_locked) ||
-                           working_set_.acquire(key, use, now) != nullptr;
+    const KeyRef key = term_.core.placed(keys[i]);
+    WorkingKey* own = key.partition == term_.partition() ? &term_.working_set.get(key) : nullptr;
+    const bool is_loaded = own == nullptr || own->lock.holder != nullptr ||
+                           term_.working_set.make_ready(*own, use, now);
     request.loaded_keys += is_loaded && request.loaded_keys == i ? 1 : 0;
   }
   return request.loaded_keys == keys.size();
-}
-
-Outcome Executor::load_failure() const {
-  const ShardCore& core = context_.core;
-  const size_t needed = Majority(core, log_.partition()).size_for(core.copies_of(log_.partition()));
-  Outcome outcome = failure(needed > 1 ? OutcomeCode::kNoQuorumRead : OutcomeCode::kStorageFailed);
-  outcome.needed = static_cast<uint8_t>(needed);
-  return outcome;
-}
-
-/// The clock does not go backwards, unless it was further ahead than two correct clocks can differ.
-MutationTime Executor::advance_time(Now now, uint64_t at_least_ms) {
-  const ShardCore& core = context_.core;
-  time_ms_ = std::clamp<uint64_t>(std::max(time_ms_, at_least_ms), now.cluster_ms,
-                                  now.cluster_ms + 2ULL * core.config.clock_error_ms);
-  // A lock is free only when it has expired by the clock of its holder's node too.
-  const uint64_t skew_ms = std::min<uint64_t>(now.cluster_ms, 2ULL * core.clock_error_ms());
-  return {time_ms_, KINDRED_BUG(lock_free_by_own_clock) ? time_ms_ : now.cluster_ms - skew_ms};
 }
 
 /// A write that is to be confirmed is at a majority, so a check of its key brings it here.
@@ -238,12 +242,33 @@ bool Executor::is_checked(Request& request, Now now) {
     const auto then = [this, id = request.message.id](bool ok, Now) {
       if (const auto waiting = requests_.find(id); waiting != requests_.end()) {
         waiting->second.check = ok ? Check::kPassed : Check::kFailed;
-        context_.wake(log_.partition());
+        term_.wake();
       }
     };
-    working_set_.check(request.operation().key, then, now);
+    term_.working_set.check(request.operation().key, then, now);
   }
   return request.check != Check::kRunning;
+}
+
+/// A write queues for the lock. A read goes before the holder, unless the holder may have committed
+/// elsewhere or may revive a key that the read would see as expired.
+bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
+  if (key.lock.holder == nullptr || (key.prepared && KINDRED_BUG(write_ignores_lock))) {
+    return false;
+  }
+  if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
+    const bool is_held_by_running =
+        running_ != nullptr && key.lock.holder == &running_->run->attempt()->locks();
+    if (!key.is_open || is_held_by_running ||
+        key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
+      return key.prepared.has_value();
+    }
+  }
+  if (request.lock == nullptr) {
+    request.lock = std::make_unique<LockOwner>(term_.context, term_.partition(),
+                                               term_.age_for(request.message, now));
+  }
+  return !request.lock->acquire(key.lock);
 }
 
 bool Executor::run_operation(Request& request, Now now) {
@@ -253,34 +278,37 @@ bool Executor::run_operation(Request& request, Now now) {
     return false;
   }
   const bool is_atomic = operation.kind == OpKind::kModify;
-  WorkingKey* key = working_set_.acquire(
-      operation.key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now);
-  if (key == nullptr) {
+  WorkingKey& key = term_.working_set.get(operation.key);
+  if (awaits_lock(request, key, now)) {
+    request.is_concurrent = true;
+    const OutcomeCode error = key.lock.holder->error_for_waiters();
+    return error != OutcomeCode::kOk && complete(request, failure(error));
+  }
+  if (!term_.working_set.make_ready(
+          key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now)) {
     return false;
   }
-  if (key->phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
-    return complete(request, load_failure());
+  if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
+    return complete(request, term_.load_failure());
   }
   if (is_atomic && purpose == ExecuteRequest::Purpose::kExecute &&
-      is_large_operation(context_.core, operation, key->current)) {
+      is_large_operation(term_.core, operation, key.current)) {
     request.procedure = std::make_unique<SingleOperation>(operation);
     return run_procedure(request, now);
   }
-  ++context_.core.metrics.leader_requests;
+  ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
     // What has expired by the reader's clock must stay expired.
-    const MutationTime time = advance_time(now, stamp_unix_ms(request.message.id.sequence));
-    return complete(request, key->current.run(
-                                 operation, staging_context(context_.core, operation.key,
-                                                            working_set_.actor(), time, resolve_)));
+    const MutationTime time = term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
+    return complete(request, key.current.run(operation, term_.staging_for(operation.key, time)));
   }
   if (purpose != ExecuteRequest::Purpose::kExecute) {
-    return complete(request, order_plain_write(request, *key, now));
+    return complete(request, order_plain_write(request, key, now));
   }
   if (is_atomic) {
-    working_set_.note_read(*key);
+    term_.working_set.note_read(key);
   }
-  return complete(request, write(operation, *key, 0, now));
+  return complete(request, write(operation, key, 0, now));
 }
 
 /// Gives a write that went to the replicas directly its place among the atomic requests. A SET has
@@ -291,7 +319,7 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
   const Dot& dot = request.message.dot;
   Outcome outcome;
   outcome.dot = dot;
-  outcome.applied = working_set_.has_observed(dot) && !KINDRED_BUG(observed_set_repeated);
+  outcome.applied = term_.working_set.has_observed(dot) && !KINDRED_BUG(observed_set_repeated);
   if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
     outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
     return outcome;
@@ -302,8 +330,8 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
   // A dot without an actor is a fence, and the SET may have any dot in the window below it.
   const bool is_safe = dot.actor == 0
                            ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
-                                                 context_.core.stamp_floor(log_.partition()))
-                           : dot.stamp > log_.history().horizon().sets;
+                                                 term_.core.stamp_floor(term_.partition()))
+                           : dot.stamp > term_.log.history().horizon().sets;
   if (!is_safe) {
     outcome.dot = {};  // The leader cannot tell whether the SET was read, and leaves it alone.
     return outcome;
@@ -314,12 +342,11 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
 }
 
 Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above, Now now) {
-  require(!key.is_locked, "only the running procedure writes the keys that it has opened");
-  ShardCore& core = context_.core;
-  StagingContext staging =
-      staging_context(core, operation.key, working_set_.actor(), advance_time(now), resolve_);
+  require(!key.is_open, "only a transaction writes the keys that it has opened");
+  ShardCore& core = term_.core;
+  StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
-  working_set_.note_write(key);
+  term_.working_set.note_write(key);
   // A small write of elements cannot exceed the size limits, and is faster without a snapshot to
   // return to.
   const bool may_be_large = operation.value.size() >= kLargeValueBytes ||
@@ -331,67 +358,97 @@ Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above
   }
   const size_t bytes =
       may_be_large && !key.current.is_large() ? key.current.value_bytes() : operation.value.size();
-  if (const OutcomeCode error = working_set_.size_error(bytes); error != OutcomeCode::kOk) {
+  if (const OutcomeCode error = term_.working_set.size_error(bytes); error != OutcomeCode::kOk) {
     key.current = before;
     return failure(error);
   }
-  open_bytes_ += bytes;
+  term_.batch.bytes += bytes;
   core.clock.observe(now.cluster_ms, outcome.dot.stamp);
   return outcome;
 }
 
 bool Executor::run_procedure(Request& request, Now now) {
-  if (running_ == nullptr) {
-    running_ = &request;
-    is_suspended_ = false;
-    transaction_.emplace(context_, working_set_, log_.partition(), advance_time(now), resolve_);
-    ++context_.core.metrics.leader_requests;
+  if (request.run == nullptr) {
+    request.lock.reset();
+    request.run =
+        std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure), now);
+    ++term_.core.metrics.leader_requests;
   }
-  require(running_ == &request, "a partition runs one procedure at a time");
-  Outcome outcome;
-  auto status = Procedure::Status::kWaitsForKeys;
-  while (status == Procedure::Status::kWaitsForKeys && !is_suspended_ &&
-         transaction_->prepare(now)) {
-    is_suspended_ = true;  // The procedure may ask to be woken before it returns.
-    status = request.procedure->resume(*transaction_, &outcome);
-    is_suspended_ = is_suspended_ && status == Procedure::Status::kSuspended;
+  std::optional<Outcome> outcome = request.run->advance(decisions_, now);
+  if (!request.is_concurrent) {
+    request.is_concurrent = request.run->is_concurrent();
+    running_ = outcome || request.is_concurrent ? nullptr : &request;
   }
-  if (transaction_->has_failed()) {
-    outcome = load_failure();
-  } else if (status == Procedure::Status::kCommit) {
-    open_bytes_ += transaction_->written_bytes();
-    if (const OutcomeCode error = transaction_->commit(); error != OutcomeCode::kOk) {
-      outcome = failure(error);
-    }
-  } else if (status != Procedure::Status::kRollback) {
+  return outcome && complete(request, std::move(outcome));
+}
+
+bool Executor::run_step(Request& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const TransactionStep& step = *request.message.step;
+  std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
+                                         ? answer_inquiry(step)
+                                         : participants_.try_step(request.message, now);
+  if (!result) {
     return false;
   }
-  open_operations_ += transaction_->operations();
-  request.procedure.reset();
-  transaction_.reset();
-  running_ = nullptr;
-  return complete(request, std::move(outcome));
+  request.outcome = std::move(result->outcome);
+  request.step_reply = std::move(result->reply);
+  if (result->awaits_log) {
+    return complete(request, std::nullopt);
+  }
+  reply(request, ExecuteReply::Status::kDone);
+  requests_.erase(RequestId(request.message.id));
+  return true;
+}
+
+/// A transaction that is neither running nor decided can never commit (presumed abort).
+StepResult Executor::answer_inquiry(const TransactionStep& step) {
+  using Status = StepReply::Status;
+  if (decisions_.contains(step.transaction)) {
+    return StepResult::confirmed(Status::kCommitted);
+  }
+  for (Request* request : concurrent_) {
+    ProcedureAttempt* attempt = request->run != nullptr ? request->run->attempt() : nullptr;
+    if (attempt != nullptr && attempt->remote() != nullptr &&
+        attempt->remote()->id() == step.transaction) {
+      if (step.kind == TransactionStep::Kind::kWound) {
+        attempt->locks().wound();
+      }
+      return StepResult::immediate(Status::kOk, failure(attempt->locks().error_for_waiters()));
+    }
+  }
+  return KINDRED_BUG(abort_unconfirmed) ? StepResult::immediate(Status::kAborted)
+                                        : StepResult::confirmed(Status::kAborted);
 }
 
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   require(request.phase == Phase::kQueued, "a request is executed once");
   request.phase = Phase::kExecuted;
+  request.run.reset();
+  request.lock.reset();
   if (outcome) {
-    open_bytes_ += reply_bytes_of(*outcome);
+    term_.batch.bytes += reply_bytes_of(*outcome);
     request.outcome = std::make_shared<const Outcome>(std::move(*outcome));
   }
-  ++open_operations_;
+  ++term_.batch.operations;
   open_.push_back(request.message.id);
   return true;
 }
 
 Executor::Batch Executor::seal(Now now) {
-  const LogPosition last = log_.entries().last();
+  const LogPosition last = term_.log.entries().last();
   auto entry = std::make_shared<LogEntry>();
-  entry->position = {log_.promise().term, last.index + 1};
+  entry->position = {term_.log.promise().term, last.index + 1};
   entry->previous_term = last.term;
-  working_set_.seal(entry.get());
-  const bool is_logged = !entry->effects.empty() || !entry->observed_sets.empty();
+  term_.working_set.seal(entry.get());
+  OpenBatch batch = std::exchange(term_.batch, {});
+  const bool is_logged =
+      !entry->effects.empty() || !entry->observed_sets.empty() || batch.has_records();
+  merge_effects(std::move(batch.committed), &entry->effects);
+  entry->prepared = std::move(batch.prepared);
+  entry->resolved = std::move(batch.resolved);
+  entry->decisions = std::move(batch.decisions);
+  entry->must_sync = batch.must_sync;
   if (is_logged) {
     being_logged_ = std::exchange(unlogged_, {});
     entry->replies = being_logged_.replies();
@@ -400,6 +457,9 @@ Executor::Batch Executor::seal(Now now) {
     Request& request = requests_.at(id);
     request.phase = Phase::kSealed;
     entry->must_sync = entry->must_sync || request.message.synced > 0;
+    if (request.message.step != nullptr) {
+      continue;  // A step can be repeated safely.
+    }
     const bool may_write = is_logged && request.operation().kind != OpKind::kRead;
     const bool is_kept =
         request.outcome != nullptr && reply_bytes_of(*request.outcome) <=
@@ -410,7 +470,6 @@ Executor::Batch Executor::seal(Now now) {
   if (!is_logged) {
     unlogged_.add(entry->replies, {}, now);
   }
-  open_operations_ = open_bytes_ = 0;
   return {is_logged ? std::move(entry) : nullptr, std::exchange(open_, {})};
 }
 
@@ -426,14 +485,19 @@ void Executor::answer(const RequestId& id, std::optional<Outcome> error) {
 }
 
 bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const {
-  return working_set_.is_writing_any(matches) ||
-         std::ranges::any_of(requests_,
-                             [&](const auto& one) { return matches(one.second.operation().key); });
+  return term_.working_set.is_writing_any(matches) ||
+         std::ranges::any_of(requests_, [&](const auto& one) {
+           const Request& request = one.second;
+           const ProcedureAttempt* attempt =
+               request.run != nullptr ? request.run->attempt() : nullptr;
+           return (request.message.operation != nullptr && matches(request.operation().key)) ||
+                  (attempt != nullptr && attempt->remote() != nullptr &&
+                   attempt->remote()->uses_any(matches));
+         });
 }
 
 void Executor::resign() {
-  for (auto& [id, request] : requests_) {
-    request.procedure.reset();
+  for (const auto& [id, request] : requests_) {
     reply(request, request.phase == Phase::kSealed ? ExecuteReply::Status::kDeposed
                                                    : ExecuteReply::Status::kRefused);
   }

@@ -23,7 +23,7 @@ constexpr uint64_t kBusyGraceUs = 4'500'000;
 }  // namespace
 
 bool Forwarder::Request::is_in_doubt() const {
-  return (message.is_in_doubt || sent_by) &&
+  return (message.is_in_doubt || sent_by) && message.step == nullptr &&
          message.purpose != ExecuteRequest::Purpose::kConfirmWrite &&
          !KINDRED_BUG(doubtful_request_falls_back);
 }
@@ -44,7 +44,7 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   last_sequence_ = std::max(last_sequence_ + 1, stamp_at_ms(now.cluster_ms));
   submission.message.requester = core_.self;
   submission.message.id = {source_, last_sequence_};
-  const uint16_t partition = submission.message.operation->key.partition();
+  const uint16_t partition = submission.partition;
   Queue& queue = queues_[partition];
   Request& request =
       queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
@@ -87,6 +87,7 @@ void Forwarder::poll(uint16_t partition, Request& request, Now now) {
   request.poll_at_us = now.mono_us + status_poll_us(core_);
   ExecuteRequest query = request.message;
   query.operation = nullptr;
+  query.step = nullptr;
   network_.send(request.sent_by.next_hop, partition, std::move(query), transfer_of(request));
 }
 
@@ -121,7 +122,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
   switch (reply.status) {
     case Status::kDone:
       core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
-      return finish(partition, reply.id.sequence, Result::kDone, reply.outcome.get(), now);
+      return finish(partition, reply.id.sequence, Result::kDone, &reply, now);
     case Status::kUnknown:
       return finish(partition, reply.id.sequence, Result::kUnknown, nullptr, now);
     case Status::kInProgress:
@@ -146,7 +147,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
   }
 }
 
-void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const Outcome* outcome,
+void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
                        Now now) {
   Queue& queue = queues_.at(partition);
   const auto request = queue.extract(sequence);
@@ -162,7 +163,7 @@ void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const 
   if (queue.empty()) {
     queues_.erase(partition);
   }
-  request.mapped().then(result, outcome, now);
+  request.mapped().then(result, reply, now);
 }
 
 void Forwarder::end_hopeless(uint16_t partition, Now now) {
@@ -176,7 +177,7 @@ void Forwarder::end_hopeless(uint16_t partition, Now now) {
     }
     const Stamp after = request.message.after;
     const bool has_moved =
-        core_.has_layers() &&
+        core_.has_layers() && request.message.step == nullptr &&
         core_.placed(request.message.operation->key.ref()).partition != partition;
     // A request leaves with its predecessor and never before it, so that the two keep their order.
     const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||

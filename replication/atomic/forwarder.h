@@ -24,11 +24,12 @@ class Forwarder {
     kExpired,   // not executed; no leader was found before the deadline
     kUnknown,   // it may have been executed
   };
-  /// Called once, and never within submit(). `outcome` is not null exactly with kDone.
-  using Then = std::function<void(Result result, const Outcome* outcome, Now now)>;
+  /// Called once, and never within submit(). `reply` is not null exactly with kDone.
+  using Then = std::function<void(Result result, const ExecuteReply* reply, Now now)>;
 
   struct Submission {
-    /// The caller sets the operation, purpose, dot, replicas, synced and after.
+    uint16_t partition = 0;
+    /// The caller sets the operation, step, purpose, dot, replicas, synced and after.
     ExecuteRequest message;
     uint64_t deadline_us = 0;    // extended while the leader reports progress
     bool may_fall_back = false;  // it is returned as soon as the partition is leaderless
@@ -65,7 +66,8 @@ class Forwarder {
   void poll(uint16_t partition, Request& request, Now now);
   void extend_for_transfer(Request& request, Now now) const;
   void end_hopeless(uint16_t partition, Now now);
-  void finish(uint16_t partition, Stamp sequence, Result result, const Outcome* outcome, Now now);
+  void finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
+              Now now);
   MessageId transfer_of(const Request& request) const;
 
   ShardCore& core_;

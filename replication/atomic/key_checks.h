@@ -11,7 +11,7 @@
 
 namespace kindred {
 
-/// Reconciles single keys with a majority, for leaders. After a successful check this replica holds
+/// Reconciles single keys with a majority. After a successful check this replica holds
 /// all that the majority held, and the majority holds all that this replica held.
 class KeyChecks {
  public:

@@ -97,12 +97,7 @@ Outcome LargeOperation::take(StagedKey* key) {
 }
 
 Procedure::Status SingleOperation::resume(ProcedureKeys& keys, Outcome* outcome) {
-  const ProcedureKeys::Access access = keys.open(operation_.key);
-  if (access == ProcedureKeys::Access::kOutside) {
-    *outcome = failure(OutcomeCode::kOverloaded);  // The key has just moved to a new layer.
-    return Status::kRollback;
-  }
-  if (access == ProcedureKeys::Access::kLoading || !keys.precompute(operation_)) {
+  if (!keys.precompute(operation_)) {
     return Status::kWaitsForKeys;
   }
   *outcome = keys.run(operation_);

@@ -14,6 +14,10 @@ namespace {
 // The leader stops appending while a majority has this much left to apply.
 constexpr size_t kTailEntriesMax = 256;
 constexpr size_t kTailBytesMax = size_t{64} << 20;
+// A transaction record is logged again once it keeps so many entries from being truncated.
+constexpr size_t kRetainedEntriesMax = 128;
+constexpr size_t kRetainedLargeEntriesMax = 8;
+constexpr size_t kRememberedResolutionsMax = 1024;
 
 }  // namespace
 
@@ -30,6 +34,7 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
   require(log.promise().leader == context.core.self && log.is_promise_durable(),
           "a leader has durably promised its own term");
   skippable_ = log.entries().base().horizon.requests;
+  settled_ = log.entries().base().position.index;
   ++context.core.metrics.leader_elections;
   ++context.core.metrics.led_partitions;
   // Entries of earlier terms commit only together with one of this term (Raft, section 5.4.2).
@@ -52,8 +57,16 @@ bool Leader::awaits_majority() const {
   return log_.entries().has_uncommitted() || !followers_.is_confirmed(probe_);
 }
 
+/// Settled entries do not count, because it may take another entry to release them.
 bool Leader::is_log_full() const {
-  return log_.entries().size() >= kTailEntriesMax || log_.entries().bytes() >= kTailBytesMax;
+  const ReplicatedLog& entries = log_.entries();
+  size_t bytes = 0;
+  if (entries.bytes() >= kTailBytesMax) {
+    for (const SharedEntry& entry : entries.entries_after(settled_)) {
+      bytes += entry->bytes();
+    }
+  }
+  return entries.last().index - settled_ >= kTailEntriesMax || bytes >= kTailBytesMax;
 }
 
 void Leader::run(Now now) {
@@ -63,7 +76,7 @@ void Leader::run(Now now) {
   log_.apply(now);
   truncate();
   if (executor_ && is_established() && can_continue(now)) {
-    executor_->run(now);
+    executor_->run(relog_limit(), now);
     if (executor_->has_open_batch() && !awaits_majority() && !is_log_full() && can_continue(now)) {
       seal(now);
     }
@@ -82,17 +95,47 @@ void Leader::commit(Now now) {
   }
 }
 
+LogIndex Leader::first_needed_record() const {
+  LogIndex first = UINT64_MAX;
+  for (const auto& [id, logged] : log_.transactions().prepared()) {
+    first = KINDRED_BUG(prepare_truncated) ? first : std::min(first, logged.index());
+  }
+  const Decisions* open = executor_ ? executor_->decisions() : nullptr;
+  for (const auto& [id, logged] : log_.transactions().decisions()) {
+    first = open == nullptr || open->contains(id) ? std::min(first, logged.index()) : first;
+  }
+  return first;
+}
+
+/// Entries of earlier terms always have to go, because the log of a new layer waits for that.
+LogIndex Leader::relog_limit() const {
+  const ReplicatedLog& entries = log_.entries();
+  size_t prepared_bytes = 0;
+  for (const auto& [id, logged] : log_.transactions().prepared()) {
+    prepared_bytes += entries.bytes() < kTailBytesMax ? 0 : effect_bytes(logged.record->effects);
+  }
+  const LogIndex retained = entries.bytes() < kTailBytesMax + 2 * prepared_bytes
+                                ? kRetainedEntriesMax
+                                : kRetainedLargeEntriesMax;
+  return std::max(followers_.term_start(), settled_ - std::min(settled_, retained));
+}
+
 void Leader::truncate() {
+  const LogIndex applied = std::min(log_.durably_applied(), log_.entries().committed().index);
+  while (settled_ < applied &&
+         (followers_.is_durably_applied(settled_ + 1) || KINDRED_BUG(truncated_before_applied))) {
+    ++settled_;
+  }
   // A follower that skips an entry reports it as stored, which must not count towards a large W.
-  const LogIndex limit =
-      std::min(log_.durably_applied(), batches_.empty() ? UINT64_MAX : batches_.front().index - 1);
-  for (LogIndex next = log_.entries().base().position.index + 1;
-       next <= std::min(limit, log_.entries().committed().index) &&
-       (followers_.is_durably_applied(next) || KINDRED_BUG(truncated_before_applied));
-       ++next) {
+  const LogIndex limit = std::min({settled_, first_needed_record() - 1,
+                                   batches_.empty() ? UINT64_MAX : batches_.front().index - 1});
+  for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
     log_.truncate_through(next);
     if (!followers_.is_stored(next, /*at_least=*/UINT8_MAX)) {
       skippable_ = log_.entries().base().horizon.requests;
+      while (!resolved_.empty() && resolved_.front().first <= next) {
+        resolved_.pop_front();
+      }
     }
   }
 }
@@ -104,6 +147,12 @@ void Leader::seal(Now now) {
   Executor::Batch batch = executor_->seal(now);
   probe_ = 0;
   if (batch.entry != nullptr) {
+    for (const TransactionId& id : batch.entry->resolved) {
+      resolved_.emplace_back(batch.entry->position.index, id);
+      if (resolved_.size() > kRememberedResolutionsMax) {
+        resolved_.pop_front();
+      }
+    }
     log_.append(std::move(batch.entry));
   } else if (!KINDRED_BUG(read_only_unconfirmed)) {
     probe_ = followers_.request_confirmation();
@@ -125,15 +174,33 @@ void Leader::answer(Now now) {
   std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });
 }
 
-/// A committed request still waits if its W or DW asks for more than a majority.
+/// Whether the request's effects may be at no more than a majority, whoever stores its batch. They
+/// may lie in an earlier entry or in another partition.
+bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
+  if (request.step != nullptr) {
+    return request.step->kind == TransactionStep::Kind::kCommit &&
+           std::none_of(resolved_.rbegin(), resolved_.rend(), [&request](const auto& one) {
+             return one.second == request.step->transaction;
+           });
+  }
+  return (request.is_in_doubt && request.id.sequence <= skippable_) ||
+         (request.operation->operation.modification == Modification::kProcedure &&
+          executor_->decisions()->may_lack_replicas(request.id));
+}
+
+/// A committed request still waits for its participants, and if its W or DW asks for more than a
+/// majority.
 bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) {
+  if (executor_->decisions()->delays(id)) {
+    return false;
+  }
   const ExecuteRequest& request = executor_->request(id);
   const ShardCore& core = context_.core;
-  // The entry of an earlier attempt may be at no more than a majority, whoever stores this batch.
   const bool is_uncountable =
-      request.is_in_doubt && id.sequence <= skippable_ &&
+      request.replicas != 0 &&
       request.replicas >
-          Majority(core, log_.partition()).size_for(core.copies_of(log_.partition()));
+          Majority(core, log_.partition()).size_for(core.copies_of(log_.partition())) &&
+      may_lack_replicas(request);
   if (!is_uncountable &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
       (request.synced == 0 ||
@@ -195,7 +262,7 @@ bool Leader::is_progressing(Now now) const {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
            (log_.is_applying() && !context_.core.long_loads.empty());
   }
-  return executor_->runs_procedure() ||
+  return executor_->runs_procedure() || executor_->awaits_transactions() ||
          now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
          now.mono_us < context_.core.patient_until_us(LargeRecordPorts::kAnyKey);
 }

@@ -31,9 +31,7 @@ class Leader {
   /// Whether requests that wait here should go on waiting past their deadlines.
   bool is_progressing(Now now) const;
   bool is_idle() const;
-  bool is_busy() const {
-    return followers_.awaits_any() || (executor_ && executor_->has_requests());
-  }
+  bool is_busy() const { return followers_.awaits_any() || (executor_ && executor_->is_busy()); }
 
   /// Null if this replica cannot execute requests.
   Executor* executor() { return executor_ ? &*executor_ : nullptr; }
@@ -51,10 +49,13 @@ class Leader {
   void start_executor();
   void commit(Now now);
   void truncate();
+  LogIndex first_needed_record() const;
+  LogIndex relog_limit() const;
   bool awaits_majority() const;
   bool is_log_full() const;
   void seal(Now now);
   void answer(Now now);
+  bool may_lack_replicas(const ExecuteRequest& request) const;
   [[nodiscard]] bool try_answer(const SealedBatch& batch, const RequestId& id, Now now);
 
   LogContext& context_;
@@ -64,6 +65,9 @@ class Leader {
   std::deque<SealedBatch> batches_;
   const Stamp flush_stamp_;
   const uint64_t first_time_ms_;
+  LogIndex settled_ = 0;  // this replica and a majority have durably applied the log up to here
+  /// The latest transactions resolved in this term, in entries that no follower can have skipped.
+  std::deque<std::pair<LogIndex, TransactionId>> resolved_;
   Stamp skippable_ = 0;   // a follower may have skipped the entries of requests up to this sequence
   uint64_t probe_ = 0;    // of the last batch
   uint64_t progress_us_;  // when the last batch was sealed, or a large one last moved

@@ -16,8 +16,9 @@ constexpr Term kTermMax = Term{1} << 62;
 constexpr uint64_t kCleanupTickUs = 50'000;
 
 bool has_effects(std::span<const SharedEntry> entries) {
-  return std::ranges::any_of(entries,
-                             [](const SharedEntry& entry) { return !entry->effects.empty(); });
+  return std::ranges::any_of(entries, [](const SharedEntry& entry) {
+    return !entry->effects.empty() || !entry->prepared.empty();
+  });
 }
 
 }  // namespace
@@ -30,8 +31,9 @@ Leadership::Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, Catch
       locator_(core, network_, monitor_),
       forwarder_(core, network_, locator_),
       key_checks_(core, loads, catch_ups),
-      context_{core,     loads,    replica,     catch_ups,          network_,
-               monitor_, locator_, key_checks_, std::move(exchange)} {
+      steps_(core, forwarder_),
+      context_{core,     loads,    replica,     catch_ups, network_,
+               monitor_, locator_, key_checks_, steps_,    std::move(exchange)} {
   core.logs = this;
 }
 
@@ -75,16 +77,23 @@ const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
                                                                         : nullptr;
 }
 
-/// The log of a new layer starts only when the entries from before the split are truncated.
+/// The log of a new layer starts only when the entries from before the split are truncated, and
+/// with them the prepared transactions on its keys.
 bool Leadership::awaits_split(uint16_t partition, Now now) {
   LogReplica* own = find(partition);
   if (own != nullptr && own->log().promise().term != 0) {
     return false;
   }
+  const auto has_moved_key = [&](const SharedEntry& entry) {
+    return mentions_any(
+        *entry, [&](const KeyRef& key) { return core_.placed(key).partition == partition; });
+  };
   bool awaits = false;
   for_each_layer(partition, [&](const LogReplica& earlier) {
     const PartitionLog& log = earlier.log();
-    if (!earlier.is_settled() || log.entries().base().position.term != log.promise().term) {
+    const LogPosition base = log.entries().base().position;
+    if (!earlier.is_settled() || base.term != log.promise().term ||
+        std::ranges::any_of(log.entries().entries_after(base.index), has_moved_key)) {
       locator_.verify(log.partition(), now);
       awaits = true;
     } else if (own != nullptr) {
@@ -132,7 +141,7 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
                                  const ExecuteRequest& request, Now now) {
   const uint16_t partition = message.partition;
   // A status query may overtake a large request, and its answer would overtake a large reply.
-  if (request.operation == nullptr && now.mono_us < core_.patient_until_us(message.id)) {
+  if (request.is_query() && now.mono_us < core_.patient_until_us(message.id)) {
     return network_.send(from, partition,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
@@ -147,8 +156,8 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
       return context_.wake(partition);
     }
   }
-  const auto status = request.operation != nullptr ? ExecuteReply::Status::kRefused
-                                                   : ExecuteReply::Status::kDeposed;
+  const auto status =
+      request.is_query() ? ExecuteReply::Status::kDeposed : ExecuteReply::Status::kRefused;
   network_.send(from, partition,
                 ExecuteReply{request.requester, request.id, request.attempt, status, nullptr});
 }
@@ -278,9 +287,11 @@ bool Leadership::run(Now now) {
       }
     }
   }
-  if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed()) {
+  if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed() &&
+      !steps_.has_mail()) {
     return false;
   }
+  steps_.run(now);
   for (const uint16_t partition : locator_.take_changed()) {
     forwarder_.review(partition, now);
   }
@@ -336,11 +347,11 @@ bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) co
       return false;
     }
     bool is_found = replica->executor() != nullptr && replica->executor()->uses_any(matches);
-    replica->log().for_each_unapplied([&](const LogEntry& entry) {
-      for (const KeyEffect& effect : entry.effects) {
-        is_found = is_found || matches(effect.key.ref());
-      }
-    });
+    replica->log().for_each_unapplied(
+        [&](const LogEntry& entry) { is_found = is_found || mentions_any(entry, matches); });
+    for (const auto& [id, logged] : replica->log().transactions().prepared()) {
+      is_found = is_found || mentions_any(*logged.entry, matches);
+    }
     return is_found;
   });
 }
@@ -352,14 +363,14 @@ PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef
   Pending found;
   for_each_layer(partition, [&](const LogReplica& replica) {
     if (!found && !KINDRED_BUG(get_ignores_pending)) {
-      found = {replica.log().partition(), replica.pending(key)};
+      found = replica.pending(key);
     }
   });
   return found;
 }
 
 void Leadership::wait(const Pending& entries, Then then) {
-  open(entries.partition).log().wait(entries.through, std::move(then));
+  open(entries.partition).log().wait(entries, std::move(then));
 }
 
 bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
@@ -396,7 +407,7 @@ bool Leadership::may_apply(const KeyRef& key) const {
   const WorkingKey* used = own != nullptr && own->executor() != nullptr
                                ? own->executor()->working_set().find(key)
                                : nullptr;
-  return is_found || (used != nullptr && (used->is_in_batch || used->is_locked));
+  return is_found || (used != nullptr && used->may_be_written());
 }
 
 bool Leadership::bootstrap_position(uint16_t partition, LogPosition* position, Now now) {

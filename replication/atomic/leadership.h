@@ -11,6 +11,7 @@
 #include "replication/atomic/key_checks.h"
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log_context.h"
+#include "replication/atomic/step_router.h"
 #include "replication/core/partition_logs.h"
 
 namespace kindred {
@@ -38,7 +39,8 @@ class Leadership final : public PartitionLogs {
   void on_liveness_changed(NodeId peer, Now now);
   /// Takes a log record that was found at startup. Returns false if it is not one.
   bool restore(const KeyRef& key, const State& state);
-  /// See Shard::wake_procedure() and Shard::run_leaders().
+  /// See Shard::deliver(), Shard::wake_procedure() and Shard::run_leaders().
+  void deliver(StepMail mail) { steps_.deliver(std::move(mail)); }
   void wake_procedure(uint16_t partition);
   bool run(Now now);
   void tick(Now now);
@@ -88,6 +90,7 @@ class Leadership final : public PartitionLogs {
   LeaderLocator locator_;
   Forwarder forwarder_;
   KeyChecks key_checks_;
+  StepRouter steps_;
   LogContext context_;
   std::vector<std::unique_ptr<LogReplica>> replicas_;  // by partition; most are null
   /// By partition. An element is reset before its replica's log or role can change.

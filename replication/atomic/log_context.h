@@ -17,6 +17,7 @@ namespace kindred {
 
 class KeyChecks;
 class LeaderLocator;
+class StepRouter;
 
 /// Runs one anti-entropy exchange with a peer and reports whether it succeeded. The callback may be
 /// empty, and may run within the call.
@@ -33,6 +34,7 @@ struct LogContext {
   PeerMonitor& monitor;
   LeaderLocator& locator;
   KeyChecks& key_checks;
+  StepRouter& steps;
   ExchangePartition exchange;
   /// The partitions that have work to do at the end of the turn. It may hold duplicates.
   std::vector<uint16_t> runnable = {};

@@ -16,7 +16,9 @@ namespace kindred {
 namespace {
 
 /// Formats 1 and 2 were transaction proposals, which earlier versions stored under the same keys.
-constexpr uint8_t kLogRecordFormat = 3;
+constexpr uint8_t kLogRecordFormat = 4;
+/// This format is still read. Its entries have no transaction records.
+constexpr uint8_t kBasicLogRecordFormat = 3;
 /// The siblings' dots only keep them in order.
 constexpr ActorId kLogRecordActor = 1;
 /// Replaces the length of a value that is in a sibling of its own.
@@ -52,6 +54,7 @@ class LogRecordWriter {
 
  private:
   void write(bool flag) { put(&bytes_, static_cast<uint8_t>(flag)); }
+  void write(uint16_t number) { put(&bytes_, number); }
   void write(uint64_t number) { put(&bytes_, number); }
   void write(const Value& value) { put_bytes(&bytes_, value.bytes()); }
   void write(const KeyHolder& holder) {
@@ -86,8 +89,10 @@ class LogRecordReader {
 
   /// There must be at least one sibling.
   explicit LogRecordReader(const Siblings& siblings)
-      : bytes_(siblings.back().value.bytes()), large_(siblings.data(), siblings.size() - 1) {
-    bytes_.expect(bytes_.take<uint8_t>() == kLogRecordFormat);
+      : bytes_(siblings.back().value.bytes()),
+        large_(siblings.data(), siblings.size() - 1),
+        format_(bytes_.take<uint8_t>()) {
+    bytes_.expect(format_ == kLogRecordFormat || format_ == kBasicLogRecordFormat);
   }
 
   void operator()(auto&... values) { (read(values), ...); }
@@ -113,6 +118,7 @@ class LogRecordReader {
     bytes_.expect(byte <= 1);
     flag = byte == 1;
   }
+  void read(uint16_t& number) { number = bytes_.take<uint16_t>(); }
   void read(uint64_t& number) { number = bytes_.take<uint64_t>(); }
   void read(Value& value) { value = Value::copied(bytes_.take_bytes()); }
   void read(KeyHolder& holder) {
@@ -129,10 +135,18 @@ class LogRecordReader {
       read(values.emplace_back());
     }
   }
+  void read(LogEntry& entry) {
+    if (format_ == kBasicLogRecordFormat) {
+      log_fields::basic_fields(*this, entry);
+    } else {
+      log_fields::fields(*this, entry);
+    }
+  }
   void read(auto& value) { log_fields::fields(*this, value); }
 
   Taker bytes_;
   std::span<const Sibling> large_;  // the siblings that have not been read yet
+  const uint8_t format_;
 };
 
 }  // namespace

@@ -144,7 +144,8 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
     }
     if (leader_) {
       leader_->followers().contact(from);
-      if (leader_->executor() == nullptr && !log_.entries().empty()) {
+      if (leader_->executor() == nullptr && !log_.entries().empty() &&
+          log_.transactions().empty()) {
         return;  // The same holds while this replica settles the log.
       }
       reply.status = leader_->executor() != nullptr ? VoteReply::Status::kIsLeader : reply.status;
@@ -259,7 +260,7 @@ bool LogReplica::on_execute(NodeId from, MessageId transfer, const ExecuteReques
     return false;
   }
   executor()->on_request(from, transfer, request,
-                         request.operation == nullptr && leader_->is_progressing(now));
+                         request.is_query() && leader_->is_progressing(now), now);
   return true;
 }
 
@@ -300,6 +301,7 @@ void LogReplica::watch_leader(Now now) {
 
 void LogReplica::tick(Now now) {
   log_.watch_disk(now);
+  log_.skipped().expire(now);
   if (leader_) {
     leader_->tick(now);
   } else if (!log_.entries().empty() && is_majority_up(context_.core, log_.partition())) {
@@ -322,7 +324,7 @@ bool LogReplica::is_settled() const {
                                log_.entries().committed().term == promise.term);
 }
 
-LogIndex LogReplica::pending(const KeyRef* key) const {
+PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
   // A leader answers no request before it has applied the entry. A successor that commits the entry
   // does so on a majority without this leader, where every quorum read finds it.
   const LogIndex limit = leader_ && leader_->is_established() && key != nullptr
@@ -331,11 +333,16 @@ LogIndex LogReplica::pending(const KeyRef* key) const {
   LogIndex through = 0;
   log_.for_each_unapplied([&](const LogEntry& entry) {
     if (entry.position.index <= limit &&
-        (key != nullptr ? find_effect(entry, *key) != nullptr : !entry.effects.empty())) {
+        (key != nullptr ? find_effect(entry.effects, *key) != nullptr : !entry.effects.empty())) {
       through = entry.position.index;
     }
   });
-  return through;
+  bool is_prepared = key != nullptr && log_.skipped().contains(key->hash);
+  log_.for_each_prepared([&](const PrepareRecord& record) {
+    is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
+  });
+  return {log_.partition(), through, is_prepared && !KINDRED_BUG(get_ignores_prepared),
+          key != nullptr ? key->hash : 0};
 }
 
 bool LogReplica::acks_as_leader() const {
@@ -354,14 +361,17 @@ void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
   if (KINDRED_BUG(set_below_pending)) {
     return;
   }
-  log_.for_each_unapplied([&](const LogEntry& entry) {
-    if (const KeyEffect* effect = find_effect(entry, key); effect != nullptr) {
+  const auto raise = [&](const auto& logged) {
+    if (const KeyEffect* effect = find_effect(logged.effects, key); effect != nullptr) {
       ack->highest = std::max(ack->highest, effect->highest);
     }
-  });
+  };
+  log_.for_each_unapplied(raise);
+  log_.for_each_prepared(raise);
   if (const WorkingKey* used = running != nullptr ? running->working_set().find(key) : nullptr) {
-    ack->highest = std::max(ack->highest, used->current.highest_dot());
-    if (used->is_locked && !KINDRED_BUG(set_during_script_acked)) {
+    ack->highest =
+        std::max({ack->highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
+    if (used->is_open && !KINDRED_BUG(set_during_script_acked)) {
       // The running procedure has not seen the write and may yet overwrite it.
       ack->highest = std::max(ack->highest, Dot{written, ~ActorId{0}});
     }

@@ -37,8 +37,8 @@ class LogReplica {
   /// Whether something waits for this replica. Otherwise it has at most its log to truncate.
   bool is_busy() const;
 
-  /// The last entry that a read of the key, or of any key if it is null, has to wait for, or 0.
-  LogIndex pending(const KeyRef* key) const;
+  /// What a read of the key, or of any key if it is null, has to wait for.
+  PartitionLogs::Pending pending(const KeyRef* key) const;
   /// See PartitionLogs::annotate().
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
   /// Whether this replica's acknowledgement of a plain write counts as the leader's.

@@ -166,9 +166,8 @@ LogPosition LogStore::durable_last() const {
 }
 
 bool LogStore::holds(const KeyRef& key) const {
-  return std::ranges::any_of(entries_, [&key](const StoredEntry& stored) {
-    return find_effect(*stored.entry, key) != nullptr;
-  });
+  return std::ranges::any_of(
+      entries_, [&key](const StoredEntry& stored) { return mentions(*stored.entry, key); });
 }
 
 }  // namespace kindred

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/leader_locator.h"
+#include "replication/atomic/progress_ids.h"
 #include "replication/ring/invariant.h"
 
 namespace kindred {
@@ -12,6 +13,10 @@ namespace {
 
 /// A replica whose disk is further behind than this stops taking entries, and is repaired later.
 constexpr size_t kLogBacklogMax = 512;
+
+LogIndex last_index_of(const AppendRequest& other) {
+  return std::max<LogIndex>(other.committed, other.previous.index + other.entries.size());
+}
 
 }  // namespace
 
@@ -72,6 +77,7 @@ void PartitionLog::append(SharedEntry entry) {
 void PartitionLog::commit_through(LogIndex index, Now now) {
   while (entries_.committed().index < index) {
     const SharedEntry& entry = entries_.commit_next();
+    transactions_.add(entry);
     history_.add(entry->replies, entry->observed_sets, now);
     applier_.push(entry);
   }
@@ -106,7 +112,9 @@ void PartitionLog::start_from(const LogBase& base) {
   history_.forget(base.horizon);
   applier_.skip_through(entries_.last().index);
   entries_ = ReplicatedLog(base);
+  transactions_ = {};
   has_gap_ = true;
+  std::ranges::for_each(waiters_, &Waiter::give_up_on_prepared);
 }
 
 void PartitionLog::advance_base(const AppendRequest& other, Now now) {
@@ -130,6 +138,9 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   if (entries_.last().index == 0 || !context_.core.serves(partition_)) {
     history_.forget(other.base.horizon);
   }
+  for_each_prepared(
+      [&](const PrepareRecord& record) { skipped_.add(record, last_index_of(other), now); });
+  transactions_ = {};
   entries_ = ReplicatedLog(other.base);
   has_gap_ = true;
 }
@@ -139,6 +150,18 @@ std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now
   if (contradicts(other)) {
     start_from(other.base);
   }
+  const std::optional<LogIndex> equal = take_entries(other, now);
+  const LogIndex base = entries_.base().position.index;
+  for (const auto& [id, logged] : transactions_.prepared()) {
+    if (logged.index() <= base) {
+      skipped_.add(*logged.record, last_index_of(other), now);
+    }
+  }
+  transactions_.drop_through(base);
+  return equal;
+}
+
+std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, Now now) {
   const LogIndex base = entries_.base().position.index;
   if (other.previous.index >= base && !entries_.contains(other.previous)) {
     return std::nullopt;
@@ -193,16 +216,49 @@ void PartitionLog::on_stored(StoreToken token, bool ok) {
 
 bool PartitionLog::may_apply(const KeyRef& key) const {
   bool is_found = store_.holds(key);
-  const auto search = [&](const LogEntry& entry) {
-    is_found = is_found || find_effect(entry, key) != nullptr;
-  };
+  const auto search = [&](const LogEntry& entry) { is_found = is_found || mentions(entry, key); };
   applier_.for_each(search);
   for_each_unapplied(search);
+  for (const auto& [id, logged] : transactions_.prepared()) {
+    search(*logged.entry);
+  }
   return is_found;
 }
 
-void PartitionLog::wait(LogIndex through, PartitionLogs::Then then) {
-  waiters_.push_back({through, std::move(then)});
+void PartitionLog::wait(const PartitionLogs::Pending& pending, PartitionLogs::Then then) {
+  Waiter& waiter =
+      waiters_.emplace_back(Waiter{pending.through, std::move(then), pending.key_hash});
+  if (pending.is_prepared) {
+    waiter.prepared = skipped_.transactions_on(pending.key_hash);
+  }
+  const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
+  for_each_prepared([&](const PrepareRecord& record) {
+    if (pending.is_prepared &&
+        (pending.key_hash == 0 ||
+         std::ranges::binary_search(record.effects, pending.key_hash, {}, hash_of))) {
+      waiter.prepared.push_back(record.transaction);
+    }
+  });
+}
+
+void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
+  const size_t resolved = std::erase_if(waiter.prepared, [&](const TransactionId& id) {
+    bool is_prepared = skipped_.repair(waiter.key_hash, id, entries_.committed().index, now);
+    for_each_prepared([&](const PrepareRecord& record) {
+      is_prepared = is_prepared || record.transaction == id;
+    });
+    return !is_prepared;
+  });
+  if (resolved > 0) {
+    waiter.through = std::max(waiter.through, entries_.committed().index);
+  }
+  if (waiter.gives_up_us == 0) {
+    waiter.gives_up_us = now.mono_us + context_.request_timeout_us() / 2;
+  } else if (now.mono_us >= std::max(waiter.gives_up_us,
+                                     context_.core.patient_until_us(log_progress_id(
+                                         context_.core.partitions().first_layer(partition_))))) {
+    waiter.give_up_on_prepared();
+  }
 }
 
 /// Whether a later leader, which cannot reach this replica, has decided its remaining entries.
@@ -224,9 +280,12 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
                             waiters_.size() > context_.core.config.operations_max ||
                             !context_.core.cluster().holds(partition_, context_.core.self);
   for (Waiter& waiter : std::exchange(waiters_, {})) {
-    const bool is_decided = std::min(waiter.through, last) <= readable;
+    if (!waiter.prepared.empty()) {
+      watch_prepared(waiter, now);
+    }
+    const bool is_decided = waiter.prepared.empty() && std::min(waiter.through, last) <= readable;
     if (is_decided || releases_all) {
-      waiter.then(is_decided, now);
+      waiter.then(is_decided && !waiter.has_given_up, now);
     } else {
       waiters_.push_back(std::move(waiter));
     }
@@ -236,7 +295,7 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
 bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
   bool is_found = false;
   applier_.for_each([&](const LogEntry& entry) {
-    const KeyEffect* effect = find_effect(entry, key);
+    const KeyEffect* effect = find_effect(entry.effects, key);
     is_found = is_found || effect != nullptr;
     if (State written; effect != nullptr && state != nullptr &&
                        context_.core.ports.decode(key, effect->record.bytes(), &written)) {
@@ -250,7 +309,7 @@ bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
 
 bool PartitionLog::is_idle() const {
   return entries_.empty() && applier_.size() == 0 && store_.is_idle() && waiters_.empty() &&
-         !is_disk_stalled_;
+         skipped_.empty() && !is_disk_stalled_;
 }
 
 }  // namespace kindred

@@ -10,6 +10,8 @@
 #include "replication/atomic/log_store.h"
 #include "replication/atomic/replicated_log.h"
 #include "replication/atomic/request_history.h"
+#include "replication/atomic/skipped_prepares.h"
+#include "replication/atomic/transaction_records.h"
 #include "replication/core/partition_logs.h"
 
 namespace kindred {
@@ -22,12 +24,16 @@ class PartitionLog {
       : context_(context),
         partition_(partition),
         store_(context, partition),
-        applier_(context, partition) {}
+        applier_(context, partition),
+        skipped_(context, partition) {}
 
   uint16_t partition() const { return partition_; }
   const ReplicatedLog& entries() const { return entries_; }
   const TermPromise& promise() const { return promise_; }
   const LogStore& store() const { return store_; }
+  const TransactionRecords& transactions() const { return transactions_; }
+  SkippedPrepares& skipped() { return skipped_; }
+  const SkippedPrepares& skipped() const { return skipped_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }
   /// Whether this replica has lost data and is not bootstrapped again.
@@ -53,7 +59,10 @@ class PartitionLog {
   void commit_through(LogIndex index, Now now);
   /// Commits up to a position that another replica knows to be committed, if this log contains it.
   void learn_commit(const LogPosition& committed, Now now);
-  void truncate_through(LogIndex index) { entries_.truncate_through(index); }
+  void truncate_through(LogIndex index) {
+    entries_.truncate_through(index);
+    transactions_.drop_through(index);
+  }
   /// Makes this log a prefix-wise copy of a leader's or of a more recent voter's. Returns the index
   /// up to which they are known to be equal, or nothing if this log lacks `other.previous`.
   std::optional<LogIndex> follow(const AppendRequest& other, Now now);
@@ -80,9 +89,19 @@ class PartitionLog {
       visit(*entries_.at(index + 1));
     }
   }
+  /// Calls `visit` with each prepare record that is not known to be resolved.
+  template <typename Visit>
+  void for_each_prepared(Visit visit) const {
+    for (const auto& [id, logged] : transactions_.prepared()) {
+      visit(*logged.record);
+    }
+    for (LogIndex index = entries_.committed().index; index < entries_.last().index; ++index) {
+      std::ranges::for_each(entries_.at(index + 1)->prepared, visit);
+    }
+  }
   /// These two implement the methods of the same names in PartitionLogs.
   bool may_apply(const KeyRef& key) const;
-  void wait(LogIndex through, PartitionLogs::Then then);
+  void wait(const PartitionLogs::Pending& pending, PartitionLogs::Then then);
   bool has_waiters() const { return !waiters_.empty(); }
   /// Resumes the requests whose entries are applied or discarded. With `gives_up` it also resumes
   /// those that wait for a decision.
@@ -97,8 +116,19 @@ class PartitionLog {
   struct Waiter {
     LogIndex through = 0;
     PartitionLogs::Then then;
+    uint64_t key_hash = 0;
+    std::vector<TransactionId> prepared = {};
+    uint64_t gives_up_us = 0;  // on the prepared transactions; 0 until the wait begins
+    bool has_given_up = false;
+
+    void give_up_on_prepared() {
+      has_given_up = has_given_up || !prepared.empty();
+      prepared.clear();
+    }
   };
 
+  void watch_prepared(Waiter& waiter, Now now);
+  std::optional<LogIndex> take_entries(const AppendRequest& other, Now now);
   bool is_cut_off(Now now) const;
   bool contradicts(const AppendRequest& other) const;
   void advance_base(const AppendRequest& other, Now now);
@@ -109,8 +139,10 @@ class PartitionLog {
   TermPromise promise_;
   ReplicatedLog entries_;
   RequestHistory history_;
+  TransactionRecords transactions_;
   LogStore store_;
   LogApplier applier_;
+  SkippedPrepares skipped_;
   std::vector<Waiter> waiters_;
   bool has_gap_ = false;
   Term committed_term_ = 0;  // the latest in which another replica has seen a commit

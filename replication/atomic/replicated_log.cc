@@ -76,15 +76,30 @@ bool is_chain(LogPosition previous, std::span<const SharedEntry> entries, Term t
   return previous.term <= term;
 }
 
-const KeyEffect* find_effect(const LogEntry& entry, const KeyRef& key) {
+const KeyEffect* find_effect(std::span<const KeyEffect> effects, const KeyRef& key) {
   const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
-  for (auto effect = std::ranges::lower_bound(entry.effects, key.hash, {}, hash_of);
-       effect != entry.effects.end() && effect->key.hash() == key.hash; ++effect) {
+  for (auto effect = std::ranges::lower_bound(effects, key.hash, {}, hash_of);
+       effect != effects.end() && effect->key.hash() == key.hash; ++effect) {
     if (effect->key.ref().key == key.key) {
       return &*effect;
     }
   }
   return nullptr;
+}
+
+bool mentions(const LogEntry& entry, const KeyRef& key) {
+  const auto has_key = [&key](const auto& effects) { return find_effect(effects, key) != nullptr; };
+  return has_key(entry.effects) ||
+         std::ranges::any_of(entry.prepared, has_key, &PrepareRecord::effects);
+}
+
+bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)>& matches) {
+  const auto has_match = [&matches](const auto& effects) {
+    return std::ranges::any_of(effects,
+                               [&](const KeyEffect& one) { return matches(one.key.ref()); });
+  };
+  return has_match(entry.effects) ||
+         std::ranges::any_of(entry.prepared, has_match, &PrepareRecord::effects);
 }
 
 HistoryHorizon horizon_of(const LogEntry& entry) {

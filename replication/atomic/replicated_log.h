@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <span>
 #include <vector>
 
@@ -52,8 +53,11 @@ class ReplicatedLog {
 bool follows(const LogEntry& entry, const LogPosition& previous);
 /// Whether the entries follow `previous` and each other, and none is of a term after `term`.
 bool is_chain(LogPosition previous, std::span<const SharedEntry> entries, Term term);
-/// The entry's effect on the key, or null.
-const KeyEffect* find_effect(const LogEntry& entry, const KeyRef& key);
+/// The effect on the key among sorted effects, or null.
+const KeyEffect* find_effect(std::span<const KeyEffect> effects, const KeyRef& key);
+/// Whether the entry has an effect on the key, or prepares one.
+bool mentions(const LogEntry& entry, const KeyRef& key);
+bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)>& matches);
 /// What a replica no longer knows if it forgets the entry.
 HistoryHorizon horizon_of(const LogEntry& entry);
 

@@ -7,53 +7,85 @@
 
 namespace kindred {
 
-StagingContext staging_context(const ShardCore& core, const KeyRef& key, ActorId actor,
-                               const MutationTime& time, const Resolve& resolve) {
-  StagingContext context;
-  context.time = time;
-  context.limits = {core.config.value_bytes_max, core.config.siblings_max};
-  context.keyspace = core.keyspace_of(key.key);
-  context.resolve = &resolve;
-  context.large_elements_min = core.config.large_elements_min;
-  context.actor = actor;
-  context.stamp_above =
-      std::max({core.clock.highest(), stamp_at_ms(time.now_ms), core.stamp_floor(key.partition)});
-  return context;
-}
+namespace {
+
+/// Up to this size, copying a key costs less than a round trip.
+constexpr uint64_t kCopiedKeyBytesMax = uint64_t{16} << 10;
+
+}  // namespace
 
 StagedTransaction::~StagedTransaction() {
   for (const auto& [name, key] : keys_) {
-    key.shared->is_locked = false;
+    if (key.shared != nullptr) {
+      key.shared->is_open = false;
+    }
   }
 }
 
-bool StagedTransaction::prepare(Now now) {
+bool StagedTransaction::poll(Now now) {
   now_ = now;
-  for (const KeyHolder& key : std::exchange(loading_, {})) {
-    static_cast<void>(open(key.ref()));  // A key that is still loading returns to `loading_`.
+  if (locks_.is_waiting()) {
+    return false;
   }
-  return loading_.empty() && now.mono_us >= waits_until_us_ &&
+  for (const KeyHolder& key : std::exchange(requested_, {})) {
+    open(key.ref());
+  }
+  return requested_.empty() && now.mono_us >= waits_until_us_ &&
          (!precomputed_ || precomputed_->is_done());
 }
 
-ProcedureKeys::Access StagedTransaction::open(const KeyRef& key) {
-  if (keys_.contains(key.key)) {
-    return Access::kOpen;
+std::optional<Outcome> StagedTransaction::error() const {
+  if (const OutcomeCode code = locks_.wait_error(); code != OutcomeCode::kOk) {
+    return failure(code);
   }
-  const KeyRef placed = core_.placed(key);
-  if (placed.partition != partition_) {
-    return Access::kOutside;
+  return has_failed_ ? std::optional(term_.load_failure()) : std::nullopt;
+}
+
+bool StagedTransaction::open(const KeyRef& key) {
+  require(key.partition == term_.partition(), "a leader locks only the keys of its partition");
+  WorkingKey& shared = term_.working_set.get(key);
+  const bool is_locked = locks_.acquire(shared.lock);
+  if (is_locked && shared.is_open) {
+    return true;
   }
-  WorkingKey* shared = working_set_.acquire(placed, WorkingSet::Use::kAtomic, now_);
-  if (shared == nullptr || shared->phase == WorkingKey::Phase::kFailed) {
-    has_failed_ = has_failed_ || shared != nullptr;
-    loading_.emplace_back().assign(placed);
-    return Access::kLoading;
+  const bool is_loaded =
+      is_locked && term_.working_set.make_ready(shared, WorkingSet::Use::kAtomic, now_);
+  if (!is_loaded || shared.phase == WorkingKey::Phase::kFailed) {
+    has_failed_ = has_failed_ || is_loaded;
+    requested_.emplace_back().assign(key);
+    return false;
   }
-  require(!shared->is_locked, "a partition runs one procedure at a time");
-  shared->is_locked = true;
-  keys_.emplace(shared->name.ref().key, OpenKey{shared, shared->current});
-  return Access::kOpen;
+  shared.is_open = true;
+  const KeyRef name = shared.name.ref();
+  keys_.emplace(name.key, OpenKey{name, &shared, shared.current, shared.current,
+                                  Dot{0, term_.working_set.actor()},
+                                  shared.current.last_expiry_ms(term_.advance_time(now_).now_ms)});
+  return true;
+}
+
+LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
+  const OpenKey& key = opened(name);
+  LockedKey locked;
+  locked.expired_ms = key.expired_ms;
+  locked.is_copied = !key.own.is_large() &&
+                     key.own.value_bytes() <= std::min<uint64_t>(kCopiedKeyBytesMax, *budget);
+  if (!locked.is_copied) {
+    locked.fingerprint = key.own.fingerprint(term_.advance_time(now_).now_ms);
+  } else if (!key.own.head().never_written()) {
+    locked.record = term_.core.encode_to_keep(key.name, key.own.head());
+    *budget -= std::min(*budget, locked.record.size());
+  }
+  return locked;
+}
+
+bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const Dot& above) {
+  State state;
+  if (!term_.core.ports.decode(name, copy.record.bytes(), &state)) {
+    return false;
+  }
+  const StagedKey staged(std::move(state));
+  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, above, copy.expired_ms});
+  return true;
 }
 
 StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
@@ -62,8 +94,17 @@ StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
   return found->second;
 }
 
+/// Other requests may have seen the key expire between the start of the procedure and the lock.
+uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
+  return std::max(time_.now_ms, key.expired_ms);
+}
+
 StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
-  return staging_context(core_, key.shared->name.ref(), working_set_.actor(), time_, resolve_);
+  StagingContext staging =
+      term_.staging_for(key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.surely_ms)});
+  staging.actor = key.above.actor;
+  staging.stamp_above = std::max(staging.stamp_above, key.above.stamp);
+  return staging;
 }
 
 /// SET NX treats a key as present until it has expired by every node's clock, while other commands
@@ -72,12 +113,11 @@ bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey&
   if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent)) {
     return false;
   }
-  for (const Sibling& sibling : key.own.head().siblings) {
-    if (sibling.expired(time_.now_ms) && !sibling.expired(time_.surely_ms)) {
-      waits_until_us_ =
-          std::max(waits_until_us_, now_.mono_us) + (sibling.expire_at_ms - time_.surely_ms) * 1000;
-      time_.surely_ms = sibling.expire_at_ms;
-    }
+  const uint64_t expiry_ms = key.own.last_expiry_ms(now_ms_for(key));
+  if (expiry_ms > time_.surely_ms) {
+    const uint64_t surely_ms = std::min(expiry_ms, term_.advance_time(now_).surely_ms);
+    waits_until_us_ = now_.mono_us + (expiry_ms - surely_ms) * 1000;
+    time_.surely_ms = expiry_ms;
   }
   return now_.mono_us < waits_until_us_;
 }
@@ -87,8 +127,8 @@ bool StagedTransaction::precompute(const Operation& operation) {
   if (awaits_expiry(operation, key)) {
     return false;
   }
-  if (!precomputed_ && is_large_operation(core_, operation, key.own)) {
-    precomputed_.emplace(context_, partition_, operation, key.own, staging_for(key));
+  if (!precomputed_ && is_large_operation(term_.core, operation, key.own)) {
+    precomputed_.emplace(term_.context, term_.partition(), operation, key.own, staging_for(key));
   }
   return !precomputed_ || precomputed_->is_done();
 }
@@ -99,16 +139,26 @@ Outcome StagedTransaction::run(const Operation& operation) {
       precomputed_ ? precomputed_->take(&key.own) : key.own.run(operation, staging_for(key));
   precomputed_.reset();
   ++operations_;
+  if (key.expired_ms > time_.now_ms) {
+    // The procedure would take these versions for alive, because it judges them by its own clock.
+    const auto is_expired = [&, lifetimes = Lifetimes(outcome.state)](const Sibling& sibling) {
+      return sibling.expired(key.expired_ms) ||
+             (sibling.type != kTypeEnd && !lifetimes.is_alive(sibling, key.expired_ms));
+    };
+    Siblings& siblings = outcome.state.siblings;
+    siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_expired), siblings.end());
+  }
   if (!outcome.dot.is_zero()) {
     key.is_written = true;
     key.argument_bytes += operation.value.size();
-    core_.clock.observe(now_.cluster_ms, outcome.dot.stamp);
+    term_.core.clock.observe(now_.cluster_ms, outcome.dot.stamp);
   }
   return outcome;
 }
 
 uint64_t StagedTransaction::fingerprint(const KeyRef& name) {
-  return opened(name).own.fingerprint(time_.now_ms);
+  const OpenKey& key = opened(name);
+  return key.own.fingerprint(now_ms_for(key));
 }
 
 size_t StagedTransaction::written_bytes() const {
@@ -122,19 +172,32 @@ size_t StagedTransaction::written_bytes() const {
   return bytes;
 }
 
-OutcomeCode StagedTransaction::commit() {
-  if (const OutcomeCode error = working_set_.size_error(written_bytes());
-      error != OutcomeCode::kOk) {
-    return error;
+std::vector<KeyChange> StagedTransaction::changes(bool of_copies) const {
+  std::vector<KeyChange> changes;
+  for (const auto& [name, key] : keys_) {
+    if (key.is_written && (key.shared == nullptr) == of_copies) {
+      changes.push_back(
+          {key.name, key.own.effect_since(key.base, key.above.actor), key.own.highest_dot()});
+    }
   }
+  return changes;
+}
+
+void StagedTransaction::commit_reads() {
   for (auto& [name, key] : keys_) {
-    working_set_.note_read(*key.shared);
-    if (key.is_written) {
-      working_set_.note_write(*key.shared);
+    if (key.shared != nullptr) {
+      term_.working_set.note_read(*key.shared);
+    }
+  }
+}
+
+void StagedTransaction::commit_writes() {
+  for (auto& [name, key] : keys_) {
+    if (key.shared != nullptr && key.is_written) {
+      term_.working_set.note_write(*key.shared);
       key.shared->current = key.own;
     }
   }
-  return OutcomeCode::kOk;
 }
 
 }  // namespace kindred

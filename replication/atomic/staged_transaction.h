@@ -7,70 +7,78 @@
 #include <vector>
 
 #include "replication/atomic/large_operation.h"
-#include "replication/atomic/working_set.h"
-#include "replication/ports/procedure.h"
+#include "replication/atomic/term_state.h"
 
 namespace kindred {
 
-/// The rules and the next timestamp for an operation of a leader on `key`.
-StagingContext staging_context(const ShardCore& core, const KeyRef& key, ActorId actor,
-                               const MutationTime& time, const Resolve& resolve);
-
-/// The keys that a running procedure has opened. Its writes go to private snapshots, and enter the
-/// working set only by commit(). Destroying it rolls them back and unlocks the keys.
-class StagedTransaction final : public ProcedureKeys {
+/// The keys on which a transaction computes at this leader: those of its own partition, and at a
+/// coordinator the copies from other partitions. Writes go to private snapshots, so destroying the
+/// object rolls them back.
+class StagedTransaction {
  public:
-  StagedTransaction(LogContext& context, WorkingSet& working_set, uint16_t partition,
-                    const MutationTime& time, const Resolve& resolve)
-      : context_(context),
-        core_(context.core),
-        working_set_(working_set),
-        partition_(partition),
-        time_(time),
-        resolve_(resolve) {}
+  /// `locks` outlives this object.
+  StagedTransaction(TermState& term, LockOwner& locks) : term_(term), locks_(locks) {}
   StagedTransaction(const StagedTransaction&) = delete;
   StagedTransaction& operator=(const StagedTransaction&) = delete;
-  ~StagedTransaction() override;
+  ~StagedTransaction();
 
-  /// Call it before each Procedure::resume(). Returns whether all keys that were loading are open,
-  /// and no other thread is computing an operation.
-  [[nodiscard]] bool prepare(Now now);
-  /// Whether a key could not be loaded.
-  bool has_failed() const { return has_failed_; }
-  /// Adds the writes to the open batch, or returns why they are too large.
-  [[nodiscard]] OutcomeCode commit();
+  /// Call it first in each step. Returns whether all requested keys are open and no operation is
+  /// being computed.
+  [[nodiscard]] bool poll(Now now);
+  /// The reason why a requested key will not open, if there is one.
+  std::optional<Outcome> error() const;
+  const MutationTime& time() const { return time_; }
+  void set_time(const MutationTime& time) { time_ = time; }
+
+  bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
+  /// Locks and loads a key of this partition. If that has to wait, poll() continues it.
+  bool open(const KeyRef& key);
+  /// Describes an open key to the coordinator. It is copied if it is small and `*budget` bytes
+  /// suffice.
+  LockedKey describe(const KeyRef& name, size_t* budget);
+  /// Opens a copy from another leader. `name` outlives this object. Returns false if the copy is
+  /// malformed.
+  [[nodiscard]] bool adopt(const KeyRef& name, const LockedKey& copy, const Dot& above);
+
+  // These three implement the methods of the same names in ProcedureKeys.
+  [[nodiscard]] bool precompute(const Operation& operation);
+  Outcome run(const Operation& operation);
+  uint64_t fingerprint(const KeyRef& name);
+
   size_t operations() const { return operations_; }
-  /// An estimate of the bytes that the writes add to the entry.
+  /// An estimate of the bytes that the writes add to log entries.
   size_t written_bytes() const;
-
-  [[nodiscard]] Access open(const KeyRef& key) override;
-  [[nodiscard]] bool precompute(const Operation& operation) override;
-  Outcome run(const Operation& operation) override;
-  uint64_t fingerprint(const KeyRef& key) override;
-  uint64_t now_ms() const override { return time_.now_ms; }
+  /// The writes to the copies, or else those to this partition's keys.
+  std::vector<KeyChange> changes(bool of_copies) const;
+  /// Makes the open batch depend on what was read in this partition.
+  void commit_reads();
+  /// Adds the writes to this partition's keys to the open batch. Call commit_reads() first.
+  void commit_writes();
 
  private:
   struct OpenKey {
-    WorkingKey* shared = nullptr;
+    KeyRef name;
+    WorkingKey* shared = nullptr;  // null for a copy
+    StagedKey base;
     StagedKey own;
+    Dot above;                  // see StepReply
+    uint64_t expired_ms = 0;    // see LockedKey
     size_t argument_bytes = 0;  // of the writes
     bool is_written = false;
   };
 
   OpenKey& opened(const KeyRef& key);
+  uint64_t now_ms_for(const OpenKey& key) const;
   bool awaits_expiry(const Operation& operation, const OpenKey& key);
   StagingContext staging_for(const OpenKey& key) const;
 
-  LogContext& context_;
-  ShardCore& core_;
-  WorkingSet& working_set_;
-  const uint16_t partition_;
-  MutationTime time_;
+  TermState& term_;
+  LockOwner& locks_;
+  MutationTime time_{0};
   uint64_t waits_until_us_ = 0;
-  const Resolve& resolve_;
   Now now_;
-  std::unordered_map<std::string_view, OpenKey> keys_;  // the names are those of the WorkingKeys
-  std::vector<KeyHolder> loading_;
+  std::unordered_map<std::string_view, OpenKey> keys_;  // by OpenKey::name
+  std::vector<KeyHolder> requested_;
   std::optional<LargeOperation> precomputed_;  // the next operation
   size_t operations_ = 0;
   bool has_failed_ = false;

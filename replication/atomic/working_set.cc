@@ -49,27 +49,41 @@ bool WorkingSet::has_unapplied_effects(const WorkingKey& key) const {
   return key.is_in_batch || key.logged_in > log_.applied();
 }
 
-WorkingKey* WorkingSet::acquire(const KeyRef& name, Use use, Now now) {
+WorkingKey& WorkingSet::get(const KeyRef& name) {
   WorkingKey* key = find_mutable(name);
   if (key == nullptr) {
     key = &keys_.emplace(std::piecewise_construct, std::tuple(name.hash), std::tuple())->second;
     key->name.assign(name);
-    merges_missing_ == 0 ? load(*key, now) : check_and_load(*key, now);
   }
   key->was_used = true;
-  if (key->phase == WorkingKey::Phase::kReady && key->is_stale) {
+  return *key;
+}
+
+bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
+  if (key.phase == WorkingKey::Phase::kUnloaded) {
+    merges_missing_ == 0 ? load(key, now) : check_and_load(key, now);
+  }
+  const bool may_reload = !key.is_open && !has_unapplied_effects(key);
+  if (key.phase == WorkingKey::Phase::kReady && key.is_stale) {
     // The store merges the outside write with this leader's effects, so it must have them first.
-    if (key->is_locked || has_unapplied_effects(*key)) {
-      return nullptr;
+    if (!may_reload) {
+      return false;
     }
-    load(*key, now);
+    load(key, now);
   }
-  if (key->phase == WorkingKey::Phase::kReady && use == Use::kAtomic && key->is_unsure &&
-      !key->is_checked && !key->is_locked && !has_unapplied_effects(*key) &&
-      key->current.value_bytes() > kCarriedBytesMax) {
-    check_and_load(*key, now);
+  if (key.phase == WorkingKey::Phase::kReady && use == Use::kAtomic && key.is_unsure &&
+      !key.is_checked && may_reload && key.current.value_bytes() > kCarriedBytesMax) {
+    check_and_load(key, now);
   }
-  return key->phase == WorkingKey::Phase::kLoading ? nullptr : key;
+  return key.phase != WorkingKey::Phase::kLoading;
+}
+
+void WorkingSet::unload(WorkingKey& key) const {
+  require(!key.is_open && !has_unapplied_effects(key), "nothing else writes a prepared key");
+  if (key.phase != WorkingKey::Phase::kLoading) {
+    key.phase = WorkingKey::Phase::kUnloaded;
+    key.current = {};
+  }
 }
 
 void WorkingSet::check(const KeyRef& key, KeyChecks::Then then, Now now) {
@@ -171,58 +185,27 @@ OutcomeCode WorkingSet::size_error(size_t bytes) const {
 
 bool WorkingSet::encode_effects() {
   if (is_sealing()) {
-    return !is_encoding_;
+    return encoder_->is_done();
   }
-  ShardCore& core = context_.core;
   std::ranges::sort(batch_, {}, [](const WorkingKey* key) { return key->name.hash(); });
-  effects_.emplace().reserve(batch_.size());
-  std::vector<LargeEffect> large;
-  size_t bytes = 0;
+  std::vector<KeyChange> changes;
+  changes.reserve(batch_.size());
   for (const WorkingKey* key : batch_) {
-    if (!needs_effect(*key)) {
-      continue;
-    }
-    StagedEffect effect = key->is_unsure ? StagedEffect{key->current.full_state(), {}, 0}
-                                         : key->current.effect_since(key->base, actor_);
-    effects_->push_back({key->name, {}, key->current.highest_dot(), effect.through, effect.after});
-    bytes += value_bytes(effect.state) + effect.state.siblings.size() * sizeof(Sibling);
-    if (bytes >= kAsideBytesMin && core.large.runs_aside()) {
-      large.push_back({effects_->size() - 1, key->name.hash(), std::move(effect.state)});
-    } else {
-      effects_->back().record = core.encode_to_keep(key->name.ref(), effect.state);
+    if (needs_effect(*key)) {
+      changes.push_back({key->name.ref(),
+                         key->is_unsure ? StagedEffect{key->current.full_state(), {}, 0}
+                                        : key->current.effect_since(key->base, actor_),
+                         key->current.highest_dot()});
     }
   }
-  if (!large.empty()) {
-    encode_in_background(std::move(large), bytes);
-  }
-  return !is_encoding_;
-}
-
-void WorkingSet::encode_in_background(std::vector<LargeEffect> effects, size_t bytes) {
-  is_encoding_ = true;
-  const auto shared = std::make_shared<std::vector<LargeEffect>>(std::move(effects));
-  LargeRecordPorts::Aside work;
-  work.key_hash = shared->front().key_hash;
-  work.bytes = bytes;
-  work.compute = [shared](const auto& make_record) {
-    for (LargeEffect& effect : *shared) {
-      effect.record = make_record(effect.key_hash, std::exchange(effect.state, {}));
-    }
-  };
-  work.then = guard_([this, shared](Now) {
-    for (LargeEffect& effect : *shared) {
-      (*effects_)[effect.index].record = std::move(effect.record);
-    }
-    is_encoding_ = false;
-    context_.wake(log_.partition());
-  });
-  context_.core.large.run_aside(std::move(work));
+  return encoder_.emplace(context_, log_.partition(), std::move(changes)).is_done();
 }
 
 void WorkingSet::seal(LogEntry* entry) {
-  require(is_sealing() && !is_encoding_, "a batch is sealed after its effects are encoded");
+  require(is_sealing(), "a batch is sealed after its effects are encoded");
   entry->observed_sets = std::exchange(observed_sets_, {});
-  entry->effects = *std::exchange(effects_, std::nullopt);
+  entry->effects = encoder_->take();
+  encoder_.reset();
   for (WorkingKey* key : batch_) {
     key->logged_in = needs_effect(*key) ? entry->position.index : key->logged_in;
     key->base = {};
@@ -252,7 +235,7 @@ void WorkingSet::merge_partition(Now now) {
 
 bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matches) const {
   return std::ranges::any_of(keys_, [&](const auto& one) {
-    return (one.second.is_in_batch || one.second.is_locked) && matches(one.second.name.ref());
+    return one.second.may_be_written() && matches(one.second.name.ref());
   });
 }
 
@@ -264,11 +247,13 @@ void WorkingSet::tick(Now now, size_t queued) {
   const bool keeps_all = keys_.size() <= kKeysPerQueuedRequest * queued;
   for (auto one = keys_.begin(); one != keys_.end();) {
     WorkingKey& key = one->second;
-    const bool is_needed = std::exchange(key.was_used, false) || keeps_all || key.is_locked ||
-                           key.phase == WorkingKey::Phase::kLoading || has_unapplied_effects(key);
     // If a check has timed out in this tick, the requests that wait for it have yet to see that.
-    const bool is_kept =
-        key.phase == WorkingKey::Phase::kFailed ? key.checked_us == now.mono_us : is_needed;
+    if (key.phase == WorkingKey::Phase::kFailed && key.checked_us != now.mono_us) {
+      key.phase = WorkingKey::Phase::kUnloaded;
+    }
+    const bool is_kept = std::exchange(key.was_used, false) || keeps_all ||
+                         key.lock.holder != nullptr || key.phase == WorkingKey::Phase::kLoading ||
+                         key.phase == WorkingKey::Phase::kFailed || has_unapplied_effects(key);
     one = is_kept ? std::next(one) : keys_.erase(one);
   }
 }

@@ -6,7 +6,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "replication/atomic/effect_encoder.h"
 #include "replication/atomic/key_checks.h"
+#include "replication/atomic/key_lock.h"
 #include "replication/atomic/log_context.h"
 #include "replication/atomic/partition_log.h"
 #include "replication/types/staged_key.h"
@@ -15,21 +17,25 @@ namespace kindred {
 
 /// A key in a leader's working set.
 struct WorkingKey {
-  enum class Phase : uint8_t { kLoading, kReady, kFailed };
+  enum class Phase : uint8_t { kUnloaded, kLoading, kReady, kFailed };
 
   KeyHolder name;
-  Phase phase = Phase::kLoading;
+  Phase phase = Phase::kUnloaded;
   StagedKey current;        // includes all executed requests
   StagedKey base;           // while `is_in_batch`: the version before the open batch
   LogIndex logged_in = 0;   // the last entry with an effect on the key
   Dot unobserved_set;       // a SET from outside the log that no request has read yet
   uint64_t checked_us = 0;  // when its last check ended
+  KeyLock lock;
+  std::optional<Dot> prepared;  // the highest dot that the holder of the lock has prepared
   bool is_in_batch = false;
   bool is_stale = false;    // the store has changed outside the log since the key was loaded
   bool is_unsure = false;   // a majority is not known to hold what was loaded
   bool is_checked = false;  // it was reconciled with a majority just before it was loaded
-  bool is_locked = false;   // the running procedure has opened it
+  bool is_open = false;     // the holder of the lock is computing on a snapshot of it
   bool was_used = true;     // since the last eviction
+
+  bool may_be_written() const { return is_in_batch || is_open || prepared; }
 };
 
 /// The keys that a leader is using, with the effects that its store does not show yet. It lives for
@@ -47,10 +53,13 @@ class WorkingSet {
   ~WorkingSet() { context_.key_checks.cancel(log_.partition()); }
 
   ActorId actor() const { return actor_; }
-  /// Returns null if the key is not ready; the partition is woken when that may have changed. The
-  /// key may have failed to load. It is valid until the next tick(), or for as long as it is
-  /// locked.
-  WorkingKey* acquire(const KeyRef& key, Use use, Now now);
+  /// The result is valid until the next tick(), or for as long as it is locked.
+  WorkingKey& get(const KeyRef& key);
+  /// Returns whether the key is ready or has failed to load. If not, the partition is woken when
+  /// that may have changed.
+  [[nodiscard]] bool make_ready(WorkingKey& key, Use use, Now now);
+  /// The store has a logged effect that `key.current` lacks.
+  void unload(WorkingKey& key) const;
   const WorkingKey* find(const KeyRef& key) const;
   /// Reconciles the stored key with a majority. `then` may be called within this call.
   void check(const KeyRef& key, KeyChecks::Then then, Now now);
@@ -69,7 +78,7 @@ class WorkingSet {
   /// Prepares seal(). Returns false while another thread encodes large effects; the partition is
   /// woken afterwards. From the first call until seal(), no request may execute.
   [[nodiscard]] bool encode_effects();
-  bool is_sealing() const { return effects_.has_value(); }
+  bool is_sealing() const { return encoder_.has_value(); }
   /// Moves the effects and observed SETs of the open batch into `entry`, whose position is set.
   void seal(LogEntry* entry);
 
@@ -81,12 +90,6 @@ class WorkingSet {
   bool empty() const { return keys_.empty(); }
 
  private:
-  struct LargeEffect {
-    size_t index = 0;  // in `effects_`
-    uint64_t key_hash = 0;
-    State state;
-    Value record = {};
-  };
   struct PeerMerge {
     bool is_running = false;
     bool is_done = false;
@@ -98,7 +101,6 @@ class WorkingSet {
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
   void take_loaded(WorkingKey& key, HeldKey& held) const;
-  void encode_in_background(std::vector<LargeEffect> effects, size_t bytes);
   bool is_last_written_here(const State& head) const;
 
   LogContext& context_;
@@ -107,9 +109,8 @@ class WorkingSet {
   const ActorId actor_;
   std::unordered_multimap<uint64_t, WorkingKey> keys_;  // by hash
   std::vector<WorkingKey*> batch_;
-  std::optional<std::vector<KeyEffect>> effects_;  // of the batch that is being sealed
-  bool is_encoding_ = false;
-  std::vector<Dot> observed_sets_;  // by the open batch
+  std::optional<EffectEncoder> encoder_;  // of the batch that is being sealed
+  std::vector<Dot> observed_sets_;        // by the open batch
   std::map<NodeId, PeerMerge> merges_;
   size_t merges_missing_;  // until the store includes that of a majority
   uint64_t evict_at_us_ = 0;

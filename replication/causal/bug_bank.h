@@ -161,6 +161,19 @@
   X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
   X(doubtful_request_falls_back, "a request falls back after it may have been executed")           \
   X(expired_read_skips_leader, "a key that just expired is read without the leader")               \
+  X(write_ignores_lock, "a single write does not wait for a prepared key")                         \
+  X(holder_not_wounded, "an older transaction waits for a younger one")                            \
+  X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \
+  X(reader_not_prepared, "a participant that only read is not asked to vote")                      \
+  X(vote_before_commit, "a participant votes before its prepare record is committed")              \
+  X(prepared_locks_not_restored, "a new leader does not lock prepared keys")                       \
+  X(prepared_aborted_alone, "a prepared participant aborts after a timeout")                       \
+  X(commit_before_decision, "participants commit before the decision is durable")                  \
+  X(abort_unconfirmed, "a deposed coordinator reports a transaction as aborted")                   \
+  X(prepare_truncated, "an unresolved prepare record is truncated")                                \
+  X(decision_forgotten_early, "a decision is dropped before all participants commit")              \
+  X(unlocked_before_applied, "a participant unlocks a key before applying its effect")             \
+  X(get_ignores_prepared, "a replica answers a read of a prepared key at once")                    \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 #ifdef KINDRED_BUG_BANK

@@ -91,15 +91,27 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
 }
 
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (const auto entries = core_.logs->pending(operation.key); entries) [[unlikely]] {
+  if (const auto entries =
+          core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
+      entries) [[unlikely]] {
     op.keep(operation);
-    return wait_for_log(op, entries);
+    return wait_for_log(op, entries, now);
   }
   begin(op, operation, now);
 }
 
 [[gnu::noinline]] void Coordinator::wait_for_log(CoordinatedOp& op,
-                                                 const PartitionLogs::Pending& entries) {
+                                                 const PartitionLogs::Pending& entries,
+                                                 Now arrival) {
+  // Only the leader is sure to learn how a transaction ends. A forwarded SET must stay below its
+  // fence.
+  const bool may_divert =
+      op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.passed_on());
+  if (entries.is_prepared && may_divert && op.home == 0 && asks_for_majority(core_, op) &&
+      leader_.is_available(op, arrival)) {
+    op.needs_leader = true;
+    return placing_.place_again(op, arrival);
+  }
   op.stage = CoordinatedOp::Stage::kBehindLog;
   core_.logs->wait(entries, [this, id = op.id](bool is_decided, Now now) {
     CoordinatedOp* waiting = requests_.find(id);

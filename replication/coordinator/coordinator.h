@@ -61,7 +61,7 @@ class Coordinator : private RequestRunner {
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
-  void wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries);
+  void wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries, Now arrival);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void place_anew(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);

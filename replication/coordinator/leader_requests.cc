@@ -35,6 +35,7 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
                                     const Operation& operation) {
   Forwarder::Submission submission;
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
+  submission.partition = operation.key.partition;
   submission.deadline_us = op.deadline_us;
   submission.may_fall_back = op.kind != OpKind::kModify || op.goes_on_in_cuts;
   if (op.kind != OpKind::kRead) {
@@ -125,8 +126,9 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   op.keep(operation);
   Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.after = op.line.before != nullptr ? op.line.before->leader_sequence : 0;
-  submission.then = [this, id = op.id](Forwarder::Result result, const Outcome* outcome,
+  submission.then = [this, id = op.id](Forwarder::Result result, const ExecuteReply* reply,
                                        Now later) {
+    const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
       on_result(*waiting, result, outcome, later);
     }
@@ -150,8 +152,9 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
   Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
   submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;
-  submission.then = [this, id = op.id](Forwarder::Result result, const Outcome* outcome,
+  submission.then = [this, id = op.id](Forwarder::Result result, const ExecuteReply* reply,
                                        Now later) {
+    const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
       const bool is_written = result == Forwarder::Result::kDone && outcome->applied;
       on_result(*waiting, is_written ? result : Forwarder::Result::kUnknown, outcome, later);
@@ -163,6 +166,12 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
 void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome,
                                Now now) {
   using Result = Forwarder::Result;
+  const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
+  if (is_key_in_doubt && (op.kind != OpKind::kModify || op.goes_on_in_cuts) &&
+      fall_back(core_, op)) {
+    op.deadline_us = std::max(op.deadline_us, core_.patient_after(now.mono_us));
+    result = Result::kReturned;
+  }
   if (result == Result::kDone) {
     return requests_.end(op, Outcome(*outcome), now);
   }

@@ -187,6 +187,7 @@ void Reads::ask(Op& op, Asked& asked) {
   fetch.full_state = asked.full_state;
   fetch.unless_large = asked.full_state && may_catch_up(op, asked);
   fetch.from_hints = asked.is_fallback;
+  fetch.is_leaderless = op.is_leaderless;
   core_.ports.send(asked.node, fetch);
 }
 

@@ -100,8 +100,9 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
   submission.message.purpose =
       repeats ? ExecuteRequest::Purpose::kRepeatSet : ExecuteRequest::Purpose::kConfirmWrite;
   submission.message.dot = write.dot;
-  submission.then = [this, id = op.id, phase](Forwarder::Result result, const Outcome* outcome,
+  submission.then = [this, id = op.id, phase](Forwarder::Result result, const ExecuteReply* reply,
                                               Now later) {
+    const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     CoordinatedOp* waiting = requests_.find(id);
     if (waiting != nullptr && waiting->write.phase == WriteState::Phase::kSent &&
         waiting->write.order.phase == phase) {
@@ -122,7 +123,8 @@ void WriteOrdering::take_result(CoordinatedOp& op, Forwarder::Result result,
   if (result != Forwarder::Result::kDone) {
     order.phase = result == Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
   } else if (outcome->code != OutcomeCode::kOk) {
-    const bool lacks_majority = outcome->code == OutcomeCode::kNoQuorumRead;
+    const bool lacks_majority =
+        outcome->code == OutcomeCode::kNoQuorumRead || outcome->code == OutcomeCode::kKeyInDoubt;
     order.phase = lacks_majority ? Phase::kLeaderless : Phase::kUnknown;
   } else if (outcome->applied || !op.write.is_register) {
     order.phase = Phase::kOrdered;

@@ -24,9 +24,16 @@ class PartitionLogs {
     uint16_t partition = 0;
     LogIndex through = 0;
 
-    explicit operator bool() const { return through != 0; }
+    bool is_prepared = false;  // a prepared transaction may have committed in other partitions
+    uint64_t key_hash = 0;     // of the key that is read; 0 for all keys
+
+    explicit operator bool() const { return through != 0 || is_prepared; }
+    Pending ignoring_prepared_if(bool ignores) const {
+      return {partition, through, is_prepared && !ignores, key_hash};
+    }
   };
-  /// `is_decided` is false if the wait ended because no leader could decide the entries.
+  /// `is_decided` is false if the wait ended because no leader could decide the entries, or
+  /// because a transaction stayed prepared for too long.
   using Then = std::function<void(bool is_decided, Now now)>;
 
   virtual ~PartitionLogs() = default;

@@ -84,6 +84,10 @@ struct ShardMetrics {
   uint64_t leader_entries = 0;       // committed here as leader
   uint64_t leader_retries = 0;       // requests sent again after a leader change or a lost message
   uint64_t leaderless_requests = 0;  // requests that proceeded without a leader
+  uint64_t cross_partition_commits = 0;  // coordinated here, including those that only read
+  uint64_t transaction_restarts = 0;     // after a conflict or a participant's failover
+  uint64_t prepared_transactions = 0;    // a gauge; counted once in each partition led here
+  uint64_t in_doubt_transactions = 0;  // a gauge; those of them that cannot reach their coordinator
   uint64_t catch_ups = 0;       // with another copy of a large collection, that came to their end
   uint64_t catch_up_bytes = 0;  // both ways
   uint64_t read_repairs = 0;

@@ -8,6 +8,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
+#include "replication/ports/transaction_steps.h"
 
 // The bodies of LeaderMessage (docs/design/leader.md). Unlike other peer messages they own their
 // contents, so a receiver may keep a copy.
@@ -109,7 +110,8 @@ struct OwnedOperation {
   Operation operation;
 };
 
-/// Asks the leader of `term` to execute an operation. A node other than `leader` relays it.
+/// Asks the leader of `term` to execute an operation or a transaction step. A node other than
+/// `leader` relays it.
 struct ExecuteRequest {
   enum class Purpose : uint8_t {
     kExecute = 0,
@@ -128,7 +130,11 @@ struct ExecuteRequest {
   uint8_t replicas = 0;      // W: so many replicas must store the entry, if that exceeds a majority
   uint8_t synced = 0;        // DW
   Dot dot;
-  std::shared_ptr<const OwnedOperation> operation;  // null: only asks for the request's status
+  std::shared_ptr<const OwnedOperation> operation;  // of the steps, only kRun has one
+  std::shared_ptr<const TransactionStep> step = {};
+
+  /// Whether the message only asks for the status of the request.
+  bool is_query() const { return operation == nullptr && step == nullptr; }
 };
 
 /// A node other than `requester` relays it.
@@ -146,7 +152,17 @@ struct ExecuteReply {
   RequestId id;
   uint32_t attempt = 0;
   Status status = Status::kDone;
-  std::shared_ptr<const Outcome> outcome;  // not null exactly with kDone; owns its values
+  std::shared_ptr<const Outcome> outcome;      // not null exactly with kDone; owns its values
+  std::shared_ptr<const StepReply> step = {};  // with kDone, if the request was a step
+};
+
+/// Carries a transaction step, or its result, between the shards of one node. Only the shard that a
+/// partition belongs to knows the way to its leader.
+struct StepMail {
+  uint16_t to = 0;  // both are partitions
+  uint16_t from = 0;
+  uint64_t call = 0;
+  std::variant<ExecuteRequest, ExecuteReply> content;
 };
 
 /// Answers a message of another epoch, so that whichever node is behind fetches the configuration.

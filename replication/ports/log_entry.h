@@ -67,6 +67,36 @@ struct KeyEffect {
   Stamp after = 0;
 };
 
+/// The approximate size of the effects in memory and on the wire.
+inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
+  size_t total = 0;
+  for (const KeyEffect& effect : effects) {
+    total += sizeof(effect) + effect.key.ref().key.size() + effect.record.size();
+  }
+  return total;
+}
+
+/// Identifies one attempt of a cross-partition transaction (docs/design/two-phase-commit.md).
+struct TransactionId {
+  uint16_t home = 0;    // the partition whose leader coordinates it
+  uint64_t number = 0;  // counts up from a random number in each term
+
+  friend constexpr auto operator<=>(const TransactionId&, const TransactionId&) = default;
+};
+
+/// A participant's promise to apply these effects if the transaction commits.
+struct PrepareRecord {
+  TransactionId transaction;
+  std::vector<KeyEffect> effects;  // sorted by key hash; one for each key
+};
+
+/// A coordinator's decision to commit. Aborts are not logged in the home partition.
+struct DecisionRecord {
+  TransactionId transaction;
+  RequestId request;
+  std::vector<uint16_t> participants;  // the partitions that have a PrepareRecord
+};
+
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
@@ -75,12 +105,20 @@ struct LogEntry {
   std::vector<KeyEffect> effects;  // sorted by key hash; one for each key
   std::vector<LoggedReply> replies;
   std::vector<Dot> observed_sets;  // SETs from outside the log whose values the requests read
+  std::vector<PrepareRecord> prepared;
+  /// The prepared transactions that end here. Those that commit have their effects in `effects`.
+  std::vector<TransactionId> resolved;
+  std::vector<DecisionRecord> decisions;
 
   /// The approximate size in memory and on the wire.
   size_t bytes() const {
-    size_t total = sizeof(*this) + observed_sets.size() * sizeof(Dot);
-    for (const KeyEffect& effect : effects) {
-      total += sizeof(effect) + effect.key.ref().key.size() + effect.record.size();
+    size_t total = sizeof(*this) + observed_sets.size() * sizeof(Dot) + effect_bytes(effects) +
+                   resolved.size() * sizeof(TransactionId);
+    for (const PrepareRecord& record : prepared) {
+      total += sizeof(record) + effect_bytes(record.effects);
+    }
+    for (const DecisionRecord& record : decisions) {
+      total += sizeof(record) + record.participants.size() * sizeof(uint16_t);
     }
     for (const LoggedReply& reply : replies) {
       total += sizeof(reply) + reply.outcome.size();

@@ -60,20 +60,47 @@ void fields(Io& io, Of<Io, KeyEffect>& change) {
   io.shared(change.record);
 }
 
-inline bool is_well_formed(const LogEntry& entry) {
+/// Whether the effects are sorted by key hash, with one effect for each key.
+inline bool are_sorted(const std::vector<KeyEffect>& effects) {
   const auto is_misplaced = [](const KeyEffect& first, const KeyEffect& second) {
     return first.key.hash() != second.key.hash() ? first.key.hash() > second.key.hash()
                                                  : first.key.ref().key == second.key.ref().key;
   };
-  return entry.position.index != 0 && entry.previous_term <= entry.position.term &&
-         std::ranges::adjacent_find(entry.effects, is_misplaced) == entry.effects.end();
+  return std::ranges::adjacent_find(effects, is_misplaced) == effects.end();
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, TransactionId>& id) {
+  io(id.home);
+  io.wide(id.number);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, PrepareRecord>& record) {
+  io(record.transaction, record.effects);
+  io.check([&] { return are_sorted(record.effects); });
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, DecisionRecord>& record) {
+  io(record.transaction, record.request, record.participants);
+}
+
+/// The fields that precede the transaction records. A stored record of format 3 has only these.
+template <typename Io>
+void basic_fields(Io& io, Of<Io, LogEntry>& entry) {
+  io(entry.position, entry.previous_term, entry.must_sync);
+  io(entry.effects, entry.replies, entry.observed_sets);
+  io.check([&] {
+    return entry.position.index != 0 && entry.previous_term <= entry.position.term &&
+           are_sorted(entry.effects);
+  });
 }
 
 template <typename Io>
 void fields(Io& io, Of<Io, LogEntry>& entry) {
-  io(entry.position, entry.previous_term, entry.must_sync);
-  io(entry.effects, entry.replies, entry.observed_sets);
-  io.check([&] { return is_well_formed(entry); });
+  basic_fields(io, entry);
+  io(entry.prepared, entry.resolved, entry.decisions);
 }
 
 }  // namespace kindred::log_fields

@@ -82,9 +82,10 @@ struct Fetch {
   Epoch epoch = 0;
   KeyRef key;
   bool full_state = false;
-  bool from_hints = false;    // of the receiver's hints, as a fallback; not of its copy
-  bool unless_large = false;  // beside full_state: kRecordLeftOut will do
-  bool is_undecided = false;  // set by the receiver for its FetchReply; never sent
+  bool from_hints = false;     // of the receiver's hints, as a fallback; not of its copy
+  bool unless_large = false;   // beside full_state: kRecordLeftOut will do
+  bool is_undecided = false;   // set by the receiver for its FetchReply; never sent
+  bool is_leaderless = false;  // the read has fallen back, and waits for no prepared transaction
 };
 
 enum class FetchStatus : uint8_t {
@@ -278,7 +279,7 @@ enum class AwaitPart : uint8_t {
 struct Await {
   MessageId id = 0;  // names the wait at its node; the top byte is the worker's that has the client
   AwaitPart part = AwaitPart::kBegin;
-  uint8_t type = 0;    // of the elements that it wants; kTypeString: a hold, see KeyWaits
+  uint8_t type = 0;    // of the elements that it wants
   bool takes = true;   // them: one is for one client; else it reads them, as all others may
   uint64_t since = 0;  // grows with the cluster clock: who came first is served first
   Stamp seen = 0;      // it wants those that were written after it

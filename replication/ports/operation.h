@@ -210,6 +210,8 @@ enum class OutcomeCode : uint8_t {
   kKeyMoves,  // it has not reached its new place (Regrouping); nothing applied. Never between nodes
   kRecordTooLarge,   // above kRecordBytesMax; nothing applied
   kNoRoomForRecord,  // the coordinator's disk is not full, but would be; nothing applied
+  kKeyInDoubt,  // a prepared transaction has locked a key and lost its coordinator; nothing applied
+  kLocksLost,   // a transaction lost its locks in every attempt; nothing applied
 };
 
 /// The parts of a quorum: any copies, primaries, synced copies.

@@ -100,6 +100,9 @@ class ShardPorts {
   virtual void quarantine(const KeyRef& key) = 0;
 
   virtual void send(NodeId to, const Message& message) = 0;
+  /// Has Shard::deliver() called on the shard of this node that `mail.to` belongs to, which is not
+  /// this one. Mail is neither lost nor reordered while the node runs.
+  virtual void post(StepMail mail) = 0;
   virtual void reply(ClientToken token, Outcome&& outcome) = 0;
   virtual void reply_scan(ClientToken token, ScanPage&& page) = 0;
 

@@ -14,7 +14,9 @@ namespace kindred {
   }
   // Only clients' reads wait. Repairs copy what is stored, and a leader has the entries itself.
   if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
-    if (const auto entries = core_.logs->pending(message.key); entries) [[unlikely]] {
+    if (const auto entries =
+            core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
+        entries) [[unlikely]] {
       return read_when_decided(from, message, entries);
     }
   }
@@ -217,7 +219,9 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
 
 void Replica::read_range(Task& task) {
   const uint16_t partition = task.range.partition;
-  const auto entries = core_.logs->pending(partition);
+  // A new replica receives prepared transactions with the log.
+  const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
+      TableId::kind_of(task.range.id) == IdKind::kFill);
   // A replica that does not know the reap round yet applies nothing, and may wait for the
   // requester.
   if (!entries || !core_.copies.at(partition).knows_round) {

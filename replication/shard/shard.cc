@@ -5,6 +5,7 @@
 #include <variant>
 #include <vector>
 
+#include "replication/atomic/participant.h"
 #include "replication/causal/bug_bank.h"
 #include "replication/core/actor_succession.h"
 
@@ -492,16 +493,8 @@ bool Shard::has_late_writes() const {
   if (core_.hints.pending_count() != 0) {
     return true;
   }
-  if (!core_.has_cluster() || cluster().regrouping.phase != Regrouping::Phase::kClosing) {
-    return false;
-  }
-  const auto moves = [before = KeyGroups(cluster().keyspaces),
-                      after = KeyGroups(cluster().regrouping.other)](const KeyRef& key) {
-    const DatabaseId database = database_of(key.key);
-    return before.slot_of(database, key_name(key.key)) !=
-           after.slot_of(database, key_name(key.key));
-  };
-  return leadership_.may_write(moves) || coordinator_.any_modified_key(moves);
+  const auto moves = core_.has_cluster() ? keys_closed_for_migration(cluster()) : nullptr;
+  return moves && (leadership_.may_write(moves) || coordinator_.any_modified_key(moves));
 }
 
 bool Shard::may_go() const {

@@ -74,9 +74,12 @@ class Shard {
     core_.now_ms = now.cluster_ms;
     return leadership_.run(now);
   }
-  /// Lets the next run_leaders() resume the partition's suspended procedure. This is not a step, so
-  /// a port or a procedure may call it.
+  /// Lets the next run_leaders() resume the partition's suspended procedures. This is not a step,
+  /// so a port or a procedure may call it.
   void wake_procedure(uint16_t partition) { leadership_.wake_procedure(partition); }
+  /// Takes what another shard of this node has given to ShardPorts::post(). The next run_leaders()
+  /// handles it.
+  void deliver(StepMail mail) { leadership_.deliver(std::move(mail)); }
   /// Orderly stop: new requests are refused (kOverloaded), running ones end.
   void drain() { core_.draining = true; }
   /// Whether a write may still arrive although its request is over. That is so for hints and, while

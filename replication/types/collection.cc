@@ -112,9 +112,6 @@ Collection::Collection(const State& state) {
         before != nullptr && (is_list() ? place_of(*before) == place_of(element)
                                         : element_of(*before).name == element_of(element).name);
     hidden_ += is_same ? 1 : 0;
-    if (is_list() && is_lent(element)) {
-      lent_.push_back(&element);
-    }
     before = &element;
     return true;
   };
@@ -241,9 +238,6 @@ const Sibling* Collection::add(const Sibling& sibling) {
     return kept;
   }
   hidden_ += has_other(*kept) ? 1 : 0;
-  if (is_list() && is_lent(*kept)) {
-    lent_.push_back(kept);
-  }
   if (has_place(*kept)) {
     by_place_.insert(kept);
   }
@@ -265,7 +259,6 @@ void Collection::remove(const Sibling* sibling) {
       by_name_.erase(sibling);
     }
     hidden_ -= hidden_ > 0 && has_other(*sibling) ? 1 : 0;
-    std::erase(lent_, sibling);
   }
   by_dot_.erase(sibling);  // last, as it may be gone then
 }

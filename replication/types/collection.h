@@ -114,10 +114,7 @@ class Collection {
     return (has_names ? by_name_.size() : by_place_.size()) - hidden_;
   }
   /// Whether all elements show, so that their ranks are those that clients know.
-  bool is_plain() const { return !has_hidden() && lent_.empty(); }
-  bool has_hidden() const { return hidden_ != 0; }
-  /// Elements of a list that may be elsewhere.
-  const std::vector<const Sibling*>& lent() const { return lent_; }
+  bool is_plain() const { return hidden_ == 0; }
   /// Elements of all types but lists.
   const RankedElements<NameOrder>& by_name() const { return by_name_; }
   /// Members of a sorted set by score, a list's elements in their order, a stream's entries by id.
@@ -142,7 +139,6 @@ class Collection {
   uint64_t value_bytes_ = 0;
   size_t hidden_ = 0;  // elements beside a newer one of their name, or in their place
   std::vector<const Sibling*> ends_;
-  std::vector<const Sibling*> lent_;
   RankedElements<DotOrder> by_dot_;  // holds the siblings
   RankedElements<NameOrder> by_name_;
   RankedElements<TypeOrder> by_place_;

@@ -31,7 +31,7 @@ bool is_request_of_type(uint8_t type, ElementRequest::What what) {
 
 bool is_known(ElementRequest::What what) {
   return (what >= ElementRequest::What::kFind && what <= ElementRequest::What::kListEnd) ||
-         (what >= ElementRequest::What::kPut && what <= ElementRequest::What::kLend) ||
+         (what >= ElementRequest::What::kPut && what <= ElementRequest::What::kTrim) ||
          what == ElementRequest::What::kGeoSearch || is_of_streams(what) || is_of_hyperloglog(what);
 }
 

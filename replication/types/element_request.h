@@ -51,17 +51,14 @@ struct ElementRequest {
     kPutVersion,        // name, value; takes the place of what the operation's context covers
     kRemoveVersion,     // name; removes that (DPUT and DDEL of a field). Each goes alone
     // Writes of lists. `integer` answers how long the list is, where nothing else is said.
-    kPush,         // elements, one after the other; `cursor`: push_flag
-    kPop,          // `integer` elements from the end `cursor` on, or the one that was lent, by its
-                   // place; `integer`: how many there were before
-    kSetAt,        // element, at place `integer`; not `applied` where there is none
+    kPush,   // elements, one after the other; `cursor`: push_flag
+    kPop,    // `integer` elements from the end `cursor` on; `integer`: how many there were before
+    kSetAt,  // element, at place `integer`; not `applied` where there is none
     kInsertAt,     // pivot, element; `cursor`: ListEnd of the pivot's side, and 32 bits by chance
                    // above
                    // it; `integer`: -1 where there is no pivot
     kRemoveEqual,  // element; `integer` of them, below 0 from the end on, 0: all; and how many
     kTrim,         // leaves those from place `integer` to `cursor`
-    kLend,  // while an element moves to a key elsewhere: reserves the one at the end `cursor` for
-            // `integer` ms, and tells it and its place; or, of a place, gives it back. Goes alone
     // To streams.
     kAddEntry = 50,   // id, StreamTrim, fields as items: the id
     kTrimEntries,     // StreamTrim: how many went
@@ -109,11 +106,8 @@ struct ElementWriteHead {
   uint64_t cursor = 0;
   uint32_t arguments = 0;
 
-  /// Its outcome tells a context, so no other write may share its dot; or a place, which what is
-  /// pushed with it has not yet.
-  bool goes_alone() const {
-    return ElementRequest::is_of_versions(what) || what == ElementRequest::What::kLend;
-  }
+  /// Its outcome contains a context, so no other write may share its dot.
+  bool goes_alone() const { return ElementRequest::is_of_versions(what); }
 };
 /// Nothing where the operation is no write of elements.
 [[nodiscard]] std::optional<ElementWriteHead> element_write_of(const Operation& operation);

@@ -183,7 +183,7 @@ std::optional<Outcome> excerpt_for_request(const Collection& all, const ElementR
     case What::kListRange:
       return excerpt_places(all, request);
     case What::kListFind:
-      if (all.type() != kTypeList || all.has_hidden()) {
+      if (all.type() != kTypeList || !all.is_plain()) {
         return std::nullopt;
       }
       return find_in_list(request, all.count(),
@@ -252,7 +252,7 @@ bool Excerpt::add(const ElementRequest& request) {
     return all_.is_plain() && add_of_stream(request);
   }
   if (all_.type() == kTypeList) {
-    return !all_.has_hidden() && add_of_list(request);
+    return all_.is_plain() && add_of_list(request);
   }
   switch (request.what) {
     case What::kCount:
@@ -282,7 +282,6 @@ bool Excerpt::add(const ElementRequest& request) {
   }
 }
 
-/// Elements that were lent are in every part.
 bool Excerpt::add_of_list(const ElementRequest& request) {
   switch (request.what) {
     case What::kCount:
@@ -291,7 +290,6 @@ bool Excerpt::add_of_list(const ElementRequest& request) {
     case What::kRemoveEqual:
       return add_equal(request);
     case What::kPop:
-    case What::kLend:
     case What::kListEnd:
       return add_ends(request.what == What::kPop ? request.integer : 1, request.cursor != 0);
     case What::kTrim: {
@@ -304,7 +302,7 @@ bool Excerpt::add_of_list(const ElementRequest& request) {
   }
 }
 
-/// Selects the matches of LREM. Lent elements do not count, because LREM may skip them.
+/// Selects the matches of LREM.
 bool Excerpt::add_equal(const ElementRequest& request) {
   if (request.arguments.empty()) {
     return false;
@@ -312,7 +310,7 @@ bool Excerpt::add_equal(const ElementRequest& request) {
   const auto count = static_cast<uint64_t>(request.integer);
   const uint64_t wanted = request.integer < 0 ? 0 - count : count;
   const auto select = [&](const Sibling& element) {
-    if (bytes_of_element(element) == request.arguments.front() && !is_lent(element)) {
+    if (bytes_of_element(element) == request.arguments.front()) {
       named_.push_back(&element);
     }
     return wanted == 0 || named_.size() < wanted;
@@ -342,7 +340,7 @@ void Excerpt::add_name(std::string_view name) {
 bool Excerpt::add_ends(int64_t count, bool from_last) {
   const size_t size = all_.by_place().size();
   const auto wanted = static_cast<uint64_t>(std::max<int64_t>(count, 0));
-  if (wanted + first_ + last_ + all_.lent().size() > size / kPartMax) {
+  if (wanted + first_ + last_ > size / kPartMax) {
     return false;
   }
   (from_last ? last_ : first_) += static_cast<size_t>(wanted);
@@ -407,14 +405,11 @@ std::vector<const Sibling*> Excerpt::chosen() const {
     const std::vector<const Sibling*> found = elements_at(all_, {from, count, false});
     elements.insert(elements.end(), found.begin(), found.end());
   };
-  // Those that were lent may stand at an end, and be passed over there.
-  const std::vector<const Sibling*>& lent = all_.lent();
-  elements.insert(elements.end(), lent.begin(), lent.end());
   if (first_ > 0) {
-    add(0, first_ + lent.size());
+    add(0, first_);
   }
   if (last_ > 0) {
-    add(all_.by_place().size() - last_ - lent.size(), last_ + lent.size());
+    add(all_.by_place().size() - last_, last_);
   }
   std::sort(elements.begin(), elements.end(),
             [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; });

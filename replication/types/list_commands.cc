@@ -72,12 +72,6 @@ Outcome tell_end(const ElementRequest& request, const State& state, const Order&
   return tell_elements({&meant, 1}, state);
 }
 
-/// Those that a pop, a move or LREM may take.
-Order at_hand(Order order, const State& state, uint64_t now_ms) {
-  std::erase_if(order, [&](uint32_t place) { return is_away(state.siblings[place], now_ms); });
-  return order;
-}
-
 /// Takes siblings off.
 void remove_from_list(State* state, Order places) {
   add_hidden(*state, &places);
@@ -141,43 +135,8 @@ Outcome push(const ElementRequest& request, State* state, size_t length) {
   return changed(length + request.arguments.size());
 }
 
-/// Keeps an element from other pops for `integer` ms, or, by its place, gives it back.
-Outcome lend(const ElementRequest& request, State* state, const Order& order, uint64_t now_ms) {
-  if (request.arguments.empty()) {
-    const Order taken = taken_from(order, end_of(request), 1);
-    if (taken.empty()) {
-      return told_items(ItemWriter());
-    }
-    const Sibling old = state->siblings[taken.front()];
-    ItemWriter items;
-    items.add(bytes_of_element(old));
-    items.add(place_of(old));
-    remove_from_list(state, taken);
-    const auto away_ms = static_cast<uint64_t>(std::max<int64_t>(request.integer, 0));
-    state->siblings.push_back(lent_element(old, now_ms + away_ms));
-    Outcome outcome = told_items(std::move(items));
-    outcome.applied = true;
-    return outcome;
-  }
-  const size_t found = find_lent(*state, request.arguments.front());
-  if (found == state->siblings.size()) {
-    return {};
-  }
-  const Sibling shown =
-      placed_element(request.arguments.front(), bytes_of_element(state->siblings[found]));
-  remove_from_list(state, {static_cast<uint32_t>(found)});
-  state->siblings.push_back(shown);
-  return changed(order.size() + 1);
-}
-
 Outcome pop(const ElementRequest& request, State* state, const Order& order, size_t length) {
-  Order taken;
-  if (request.arguments.empty()) {
-    taken = taken_from(order, end_of(request), request.integer);
-  } else if (const size_t found = find_lent(*state, request.arguments.front());
-             found < state->siblings.size()) {
-    taken.push_back(static_cast<uint32_t>(found));
-  }
+  const Order taken = taken_from(order, end_of(request), request.integer);
   Outcome outcome = tell_elements(taken, *state);
   outcome.applied = !taken.empty();
   outcome.integer = static_cast<int64_t>(length);
@@ -369,7 +328,7 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
       return find_in_list(request, order.size(),
                           [&](size_t index) { return &state.siblings[order[index]]; });
     case What::kListEnd:
-      return tell_end(request, state, at_hand(order, state, now_ms));
+      return tell_end(request, state, order);
     default:
       return failure(OutcomeCode::kStorageFailed);
   }
@@ -395,16 +354,13 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     case What::kReplace:
       return push(request, state, length);
     case What::kPop:
-      order = at_hand(std::move(order), *state, now_ms);
-      return pop(request, state, order, order.size() + limits.beside.count);
-    case What::kLend:
-      return lend(request, state, at_hand(std::move(order), *state, now_ms), now_ms);
+      return pop(request, state, order, length);
     case What::kSetAt:
       return set_at(request, state, order);
     case What::kInsertAt:
       return insert_at(request, state, std::move(order), now_ms);
     case What::kRemoveEqual:
-      return remove_equal(request, state, at_hand(std::move(order), *state, now_ms));
+      return remove_equal(request, state, order);
     case What::kTrim:
       return trim(request, state, order, length);
     default:

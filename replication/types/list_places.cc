@@ -15,7 +15,9 @@ namespace {
 
 /// The first byte of an element's value. Of a pushed one it is that of its place, too.
 constexpr uint8_t kPlaced = 0;  // the place's length (1 byte) and the place follow
-constexpr uint8_t kLent = 1;    // as kPlaced, but before the length the end in ms (8 bytes)
+/// Earlier versions wrote this kind during LMOVE. It is read like kPlaced, except that a deadline
+/// (8 bytes), which is ignored, precedes the length.
+constexpr uint8_t kPlacedWithDeadline = 1;
 constexpr uint8_t kPushedFirst = 0x7f;
 constexpr uint8_t kPushedLast = 0x80;
 
@@ -45,11 +47,11 @@ PushedPlace pushed_place(const Sibling& sibling) {
 
 /// What stands before the place of one that has it beside it.
 size_t head_bytes(uint8_t kind) {
-  return kind == kLent ? 2 + sizeof(uint64_t) : 2;
+  return kind == kPlacedWithDeadline ? 2 + sizeof(uint64_t) : 2;
 }
 
 bool is_placed(uint8_t kind) {
-  return kind == kPlaced || kind == kLent;
+  return kind == kPlaced || kind == kPlacedWithDeadline;
 }
 
 std::string_view placed_place(const Sibling& sibling) {
@@ -84,43 +86,6 @@ Sibling placed_element(std::string_view place, std::string_view bytes) {
   sibling.is_register = true;
   sibling.value = Value::copied(value);
   return sibling;
-}
-
-Sibling lent_element(const Sibling& old, uint64_t until_ms) {
-  const std::string place = place_of(old);
-  const std::string_view bytes = bytes_of_element(old);
-  std::string value(1, static_cast<char>(kLent));
-  value.reserve(head_bytes(kLent) + place.size() + bytes.size());
-  value.append(reinterpret_cast<const char*>(&until_ms), sizeof until_ms);
-  value.push_back(static_cast<char>(place.size()));
-  value.append(place).append(bytes);
-  Sibling sibling;
-  sibling.type = kTypeList;
-  sibling.is_register = true;
-  sibling.value = Value::copied(value);
-  return sibling;
-}
-
-size_t find_lent(const State& state, std::string_view place) {
-  const auto found =
-      std::find_if(state.siblings.begin(), state.siblings.end(), [place](const Sibling& sibling) {
-        return sibling.type == kTypeList && kind_of(sibling) == kLent &&
-               placed_place(sibling) == place;
-      });
-  return static_cast<size_t>(found - state.siblings.begin());
-}
-
-bool is_lent(const Sibling& sibling) {
-  return kind_of(sibling) == kLent;
-}
-
-bool is_away(const Sibling& sibling, uint64_t now_ms) {
-  uint64_t until_ms = 0;
-  const std::string_view bytes = sibling.value.bytes();
-  if (is_lent(sibling) && bytes.size() > sizeof until_ms) {
-    std::memcpy(&until_ms, bytes.data() + 1, sizeof until_ms);
-  }
-  return until_ms > now_ms;
 }
 
 void add_hidden(const State& state, std::vector<uint32_t>* meant) {

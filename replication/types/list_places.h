@@ -23,17 +23,6 @@ inline constexpr size_t kPlaceBytesMax = 255;
 /// Another element in the place of `old`.
 [[nodiscard]] Sibling element_instead(const Sibling& old, std::string_view bytes);
 
-/// The same element while it is moved to a list elsewhere: nobody else can pop it until that time.
-/// It keeps its place, and reads show it.
-[[nodiscard]] Sibling lent_element(const Sibling& old, uint64_t until_ms);
-/// The one of that place that was lent, by its number among the siblings; their number: none was.
-[[nodiscard]] size_t find_lent(const State& state, std::string_view place);
-
-/// Whether it is one that was lent, and may be elsewhere.
-[[nodiscard]] bool is_lent(const Sibling& sibling);
-/// Whether it is lent still: it shows in its list, but only who it was lent to can pop it.
-[[nodiscard]] bool is_away(const Sibling& sibling, uint64_t now_ms);
-
 /// What a client is shown of a list's element.
 [[nodiscard]] std::string_view bytes_of_element(const Sibling& sibling);
 /// Whether it has no place but that of its dot, at that end.

@@ -144,7 +144,7 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
     outcome->needed = taker.take<uint8_t>();
     outcome->seen = taker.take<uint8_t>();
     outcome->unmet = taker.take<QuorumPart>();
-    taker.expect(outcome->code <= OutcomeCode::kNoRoomForRecord &&
+    taker.expect(outcome->code <= OutcomeCode::kLocksLost &&
                  outcome->unmet <= QuorumPart::kDurable);
   }
   if (has(outcome_section::kShortInteger)) {

@@ -46,9 +46,6 @@ Siblings Overlay::changed() const {
       siblings.push_back(*end);
     }
   }
-  for (const Sibling* element : all_.lent()) {
-    siblings.push_back(*element);
-  }
   const auto was_read = [this](Stamp stamp, const Sibling&) { return stamp <= last_read_; };
   append_from(all_.by_dot().count_before(was_read), &siblings);
   return siblings;

@@ -155,6 +155,21 @@ const State& StagedKey::head() const {
   return small_ != nullptr ? *small_ : is_large() ? large_->head() : kNeverWritten;
 }
 
+uint64_t StagedKey::last_expiry_ms(uint64_t now_ms) const {
+  uint64_t last_ms = 0;
+  const auto consider = [&](const Sibling& sibling) {
+    last_ms = sibling.expired(now_ms) ? std::max(last_ms, sibling.expire_at_ms) : last_ms;
+  };
+  if (is_large()) {
+    for (const Sibling* end : large_->ends()) {
+      consider(*end);
+    }
+  } else {
+    std::ranges::for_each(head().siblings, consider);
+  }
+  return last_ms;
+}
+
 Dot StagedKey::highest_dot() const {
   return is_large() ? large_->highest_dot() : head().highest_dot();
 }

@@ -57,6 +57,8 @@ class StagedKey {
   /// The context and the floor. The siblings are included unless is_large().
   const State& head() const;
   bool is_large() const { return large_ != nullptr; }
+  /// The latest expiry time of a version or a collection that is not after `now_ms`, or 0.
+  uint64_t last_expiry_ms(uint64_t now_ms) const;
   Dot highest_dot() const;
   Digest digest() const;
   /// The size of all values.

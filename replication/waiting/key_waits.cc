@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <limits>
 #include <span>
 #include <utility>
 #include <vector>
@@ -17,20 +16,16 @@ namespace {
 /// when those before it were.
 constexpr size_t kLookedAtMax = 1024;
 
-/// The stamps of the key's elements up to `newest`, where it shows that type; ascending, as
+/// The stamps of the key's elements, where it shows that type; ascending, as
 /// siblings are.
-std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, uint64_t now_ms) {
+std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms) {
   std::vector<Stamp> stamps;
   if (held.large != nullptr && !held.large->has_ended(now_ms)) {
     const auto& elements = held.large->by_dot();
-    const size_t count =
-        elements.count_before([newest](Stamp stamp, const Sibling&) { return stamp <= newest; });
+    const size_t count = elements.size();
     const size_t first = count - std::min(count, kLookedAtMax);
     elements.visit(held.large->type() == type ? first : elements.size(),
-                   [&stamps, newest](const Sibling& sibling) {
-                     if (sibling.dot.stamp > newest) {
-                       return false;
-                     }
+                   [&stamps](const Sibling& sibling) {
                      if (sibling.type != kTypeEnd) {
                        stamps.push_back(sibling.dot.stamp);
                      }
@@ -49,8 +44,7 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, Stamp newest, ui
   }
   const Lifetimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == type && sibling.dot.stamp <= newest &&
-        lifetimes.is_alive(sibling, now_ms)) {
+    if (sibling.type == type && lifetimes.is_alive(sibling, now_ms)) {
       stamps.push_back(sibling.dot.stamp);
     }
   }
@@ -114,9 +108,6 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
     return;  // who sent it will learn of the owners of now, and says it again
   }
   const WaitQueue::Waiter waiter{wait.since, from, wait.id};
-  if (wait.type == kTypeString) {
-    return on_hold(waiter, wait, now);
-  }
   const uint64_t hash = wait.key.hash;
   Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
   auto queue = queues_.find(name);
@@ -151,37 +142,6 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   });
 }
 
-void KeyWaits::on_hold(const WaitQueue::Waiter& holder, const Await& hold, Now now) {
-  const std::pair name(hold.key.hash, holder);
-  if (hold.part != AwaitPart::kEnd && holds_.size() < kWaitersMax) {
-    holds_[name] = {hold.seen, now.mono_us};
-  } else if (const auto found = holds_.find(name); found != holds_.end()) {
-    end_hold(found);
-  }
-}
-
-/// Returns the next one.
-KeyWaits::Holds::iterator KeyWaits::end_hold(Holds::iterator hold) {
-  const uint64_t hash = hold->first.first;
-  if (const auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash) {
-    core_.awaited.look_at(hash);
-  }
-  return holds_.erase(hold);
-}
-
-/// A hold is about what is newer than it, so that transactions which overlap for ever starve
-/// nobody. One that lasts too long, or whose end was lost, counts no more.
-Stamp KeyWaits::newest_to_wake_for(uint64_t key_hash, Now now) const {
-  Stamp newest = std::numeric_limits<Stamp>::max();
-  for (auto hold = holds_.lower_bound({key_hash, {}});
-       hold != holds_.end() && hold->first.first == key_hash; ++hold) {
-    if (now.mono_us < hold->second.heard_us + WaitQueue::kSilenceUs) {
-      newest = std::min(newest, hold->second.above);
-    }
-  }
-  return newest;
-}
-
 KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
   return queues_.lower_bound(Name{key_hash, std::string(), 0, false});
 }
@@ -211,8 +171,7 @@ void KeyWaits::serve(const Name& name, HeldKey& held, Now now) {
   if (queue == queues_.end()) {
     return;
   }
-  const std::vector<Stamp> living =
-      living_elements(held, name.type, newest_to_wake_for(name.hash, now), now.cluster_ms);
+  const std::vector<Stamp> living = living_elements(held, name.type, now.cluster_ms);
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
@@ -245,19 +204,12 @@ void KeyWaits::tick(Now now) {
 }
 
 void KeyWaits::drop_silent(Now now) {
-  for (auto hold = holds_.begin(); hold != holds_.end();) {
-    const bool is_over = now.mono_us >= hold->second.heard_us + WaitQueue::kSilenceUs;
-    hold = is_over ? end_hold(hold) : std::next(hold);
-  }
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_silent(now.mono_us); });
   }
 }
 
 void KeyWaits::on_peer_down(NodeId peer) {
-  for (auto hold = holds_.begin(); hold != holds_.end();) {
-    hold = hold->first.second.node == peer ? end_hold(hold) : std::next(hold);
-  }
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     const uint64_t hash = queue->first.hash;
     queue = change(queue, [&](WaitQueue& waiters) {

@@ -19,9 +19,6 @@ namespace kindred {
 /// node it places at the owner where requests on the key meet; of all nodes' clients it keeps the
 /// queue for keys that meet here, and wakes who is next. A wake is a hint: the client then asks as
 /// if it had just come, so no answer depends on any of this.
-///
-/// An Await for strings, which nobody waits for, is a hold: a transaction that runs command by
-/// command may write the key. Until its kEnd nobody is woken for what is newer than its `seen`.
 class KeyWaits {
  public:
   KeyWaits(ShardCore& core, KeyLoads& loads) : core_(core), loads_(loads) {}
@@ -64,15 +61,7 @@ class KeyWaits {
     uint64_t at_us = 0;
     uint64_t key_hash = 0;
   };
-  struct Hold {
-    Stamp above = 0;
-    uint64_t heard_us = 0;
-  };
-  using Holds = std::map<std::pair<uint64_t, WaitQueue::Waiter>, Hold>;  // by key hash and holder
 
-  void on_hold(const WaitQueue::Waiter& holder, const Await& hold, Now now);
-  Holds::iterator end_hold(Holds::iterator hold);
-  Stamp newest_to_wake_for(uint64_t key_hash, Now now) const;
   NodeId meeting_place(uint16_t partition) const;
   Queues::iterator first_of(uint64_t key_hash);
   void look(Queues::iterator queue, Now now);
@@ -85,7 +74,6 @@ class KeyWaits {
   KeyLoads& loads_;
   Queues queues_;  // none is empty
   size_t waiters_ = 0;
-  Holds holds_;
   std::deque<Woken> woken_;  // the first ones first; some have spoken since
 };
 

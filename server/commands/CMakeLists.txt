@@ -1,6 +1,6 @@
 # A command has one home: its row, its arguments and its replies.
 kindred_room(kindred_commands
-  WARM bitmaps.cc connection.cc elements.cc exec.cc gather.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc
+  WARM bitmaps.cc blocking_move.cc connection.cc elements.cc exec.cc gather.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc
        key_wait.cc keys.cc lcs.cc list_pops.cc lists.cc move_element.cc options.cc pop_first.cc pubsub.cc
        read.cc scan.cc scores.cc
        scripts.cc set_algebra.cc sets.cc sort.cc sorted_algebra.cc sorted_pops.cc

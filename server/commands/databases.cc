@@ -10,6 +10,7 @@
 #include "replication/membership/key_edits.h"
 #include "server/commands/families.h"
 #include "server/commands/options.h"
+#include "server/session/store_overlay.h"
 
 namespace kindred {
 
@@ -23,6 +24,9 @@ class AskNode final : public Task {
   void start(Call& call) override { call.ask_service(ask_); }
   bool holds_arguments() const override { return true; }  // commands behind it wait
   void number_done(Call& call, uint64_t number) override {
+    if (const StoreOverlay* const overlay = call.session().store_overlay()) {
+      number = overlay->corrected_count(call.database_id(), number);
+    }
     call.reply().integer(static_cast<int64_t>(number));
   }
   void status_done(Call& call, std::string& error) override {

@@ -1,5 +1,5 @@
-// EXEC. A queue whose keys lie in one partition runs atomically at the partition's leader. Any
-// other queue is sent like a pipeline (session_transaction.cc), or refused after WATCH.
+// EXEC runs the queued commands on keys as one procedure. The session then replays their results
+// and runs the other commands (session_transaction.cc).
 
 #include <algorithm>
 #include <memory>
@@ -8,30 +8,15 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/command/introspection.h"
-#include "protocol/resp/number.h"
 #include "replication/ports/large_ports.h"
-#include "replication/types/fingerprint.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
-#include "server/commands/stages.h"
 #include "server/session/procedure_call.h"
+#include "server/session/queue_plan.h"
 
 namespace kindred {
 
 namespace {
-
-constexpr std::string_view kSeveralPartitions =
-    "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
-    "one partition; give them a hash tag, or keep them together by KEYSPACE SET pattern TOGETHER 0";
-constexpr std::string_view kSeveralLayers =
-    "EXECABORT Transaction discarded: after WATCH all its keys, and the watched ones, must be of "
-    "one partition; keys of a keyspace with an n of its own share none with others";
-constexpr std::string_view kNotAsOne =
-    "EXECABORT Transaction discarded: after WATCH it must run as one, but it names keys of another "
-    "partition as it runs, is too large, or has HELLO with options, or a script behind AUTH, "
-    "CLIENT "
-    "TRACKING, CLIENT CACHING or SCRIPT FLUSH";
 
 /// Writes the head of the reply; the session then runs the queue, whose replies follow.
 void start_transaction(Call& call) {
@@ -40,44 +25,6 @@ void start_transaction(Call& call) {
   transaction.run(call.slot().suppressed);
   call.hub().note_stall_ended(call.session());
 }
-
-/// Like a pipeline. Its client can't tell, so an operator can.
-void start_without_isolation(Call& call) {
-  size_t on_keys = 0;
-  call.session().transaction().for_each(
-      [&on_keys](const CommandSpec& spec, std::span<const std::string_view>) {
-        on_keys += is_on_keys(spec) ? 1 : 0;
-      });
-  call.hub().stats().exec_not_isolated += on_keys > 1 ? 1 : 0;
-  start_transaction(call);
-}
-
-/// EXEC of a queue that touches no key: it runs if no watched key has moved.
-class CheckThenRun final : public Stages {
- private:
-  void begin(Call& call) override {
-    watched_ = call.session().watches().take();
-    std::vector<Operation> reads;
-    for (const WatchedKey& key : watched_) {
-      Operation& read = reads.emplace_back();
-      read.kind = OpKind::kRead;
-      read.key = call.hub().layout().client_key(key.database, key.name);
-      read.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
-    }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      bool ends = any_failed(answered, outcomes, false);
-      for (size_t i = 0; i < watched_.size() && !ends; ++i) {
-        ends = witness(outcomes[i], answered.now_ms()) != watched_[i].witness;
-        if (ends) {
-          answered.reply().null_array();
-        }
-      }
-      ends ? answered.session().transaction().clear() : start_transaction(answered);
-    });
-  }
-
-  std::vector<WatchedKey> watched_;
-};
 
 /// Takes the queue from the session, so that the connection can begin its next transaction. If
 /// commands remain to be run or shown at this node, the queue is handed back with the leader's
@@ -92,14 +39,18 @@ class ExecCall final : public ProcedureCall {
         hands_back_(hands_back) {}
 
  private:
+  void hand_back(Call& call) {
+    call.session().transaction() = std::move(input().queue);
+    start_transaction(call);
+  }
+
   void finish(Call& call, std::vector<CommandResult> results) override {
     Transaction& queue = input().queue;
     for (size_t i = 0; i < results.size(); ++i) {
       queue.result_of(positions_[i]) = std::move(results[i]);
     }
     if (hands_back_) {
-      call.session().transaction() = std::move(queue);
-      return start_transaction(call);
+      return hand_back(call);
     }
     results.resize(queue.size());
     for (size_t i = 0; i < queue.size(); ++i) {
@@ -115,13 +66,9 @@ class ExecCall final : public ProcedureCall {
   }
 
   void fall_back(Call& call) override {
-    if (!input().request.watched.empty()) {
-      call.error(kNotAsOne);
-    } else if (call.session().in_flight() == 1) {
-      call.session().transaction() = std::move(input().queue);
-      start_without_isolation(call);
+    if (call.session().in_flight() == 1) {
+      hand_back(call);
     } else {
-      call.hub().stats().exec_not_isolated += positions_.size() > 1 ? 1 : 0;
       run_locally(call, /*is_atomic=*/false);
     }
   }
@@ -130,58 +77,43 @@ class ExecCall final : public ProcedureCall {
   bool hands_back_;
 };
 
-/// The commands of a queue that are on keys, and what its other commands mean for them.
-struct QueuePlan {
-  Footprint footprint;
-  std::vector<std::pair<size_t, ProcedureCommand>> on_keys;  // with their queue positions
-  bool changes_all = false;                                  // FLUSHDB, for example
-  bool reads_all = false;    // a command such as KEYS precedes a write
-  bool is_separable = true;  // the commands on keys can run before the others
+/// Runs a later segment of the session's queue, and stores the results in that queue. The reply to
+/// EXEC has already begun, so a failure becomes the result of each command of the segment.
+class SegmentCall final : public ProcedureCall {
+ public:
+  SegmentCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
+              std::vector<size_t> positions)
+      : ProcedureCall(session, std::move(own), footprint, /*is_exclusive=*/true),
+        positions_(std::move(positions)) {
+    set_replies(session, encode_error(error_text::kUnreadableAnswer));
+  }
+
+ private:
+  void set_replies(Session& session, const Value& reply) {
+    for (const size_t position : positions_) {
+      session.transaction().result_of(position).reply = reply;
+    }
+  }
+
+  void finish(Call& call, std::vector<CommandResult> results) override {
+    for (size_t i = 0; i < results.size(); ++i) {
+      call.session().transaction().result_of(positions_[i]) = std::move(results[i]);
+    }
+    call.no_reply();
+  }
+
+  void fail(Call& call, std::string_view error) override {
+    set_replies(call.session(), encode_error(error));
+    call.no_reply();
+  }
+
+  void fall_back(Call& call) override {
+    set_replies(call.session(), {});
+    call.no_reply();
+  }
+
+  std::vector<size_t> positions_;
 };
-
-bool matters_to_scripts(CommandId id) {
-  return id == CommandId::kAuth || id == CommandId::kClientTracking ||
-         id == CommandId::kClientCaching || id == CommandId::kScriptFlush;
-}
-
-QueuePlan plan_queue(Session& session) {
-  const KeyLayout& layout = session.hub().layout();
-  const Transaction& queue = session.transaction();
-  QueuePlan plan;
-  plan.on_keys.reserve(queue.size());
-  for (const WatchedKey& key : session.watches().all()) {
-    plan.footprint.add(layout, key.database, key.name);
-  }
-  uint8_t database = session.database();
-  RespVersion version = session.resp_version();
-  bool takes_scripts = true;
-  bool has_read_all = false;
-  for (size_t i = 0; i < queue.size(); ++i) {
-    const CommandSpec& spec = queue.spec_of(i);
-    const std::span<const std::string_view> args = queue.args_of(i);
-    if (queue.is_refused(i)) {
-      continue;
-    }
-    if (is_on_keys(spec)) {
-      plan.footprint.add(layout, database, spec, args);
-      plan.on_keys.emplace_back(i, ProcedureCommand{&spec, args, database, version});
-      plan.reads_all |= has_read_all && has_effect(spec);
-      plan.is_separable &= takes_scripts || !is_script_call(spec);
-      continue;
-    }
-    const int64_t number = args.size() > 1 ? parse_int64(args[1]).value_or(-1) : -1;
-    if (spec.id == CommandId::kSelect && number >= 0 && number < kDatabases) {
-      database = static_cast<uint8_t>(number);
-    } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
-      version = static_cast<RespVersion>(number);
-      plan.is_separable &= args.size() == 2;  // its options may fail
-    }
-    takes_scripts &= !matters_to_scripts(spec.id);
-    plan.changes_all |= spec.has(CommandFlag::kWrite);
-    has_read_all |= spec.has(CommandFlag::kReadonly);
-  }
-  return plan;
-}
 
 /// A transaction uses the largest quorum that one of its commands asks for (DPUT ... W 3), and
 /// never less than is configured.
@@ -230,18 +162,21 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
   return is_for_leader;
 }
 
-void exec_at_leader(Call& call, QueuePlan& plan) {
-  Session& session = call.session();
-  WorkerScripts& scripts = call.hub().scripts();
-  auto input = std::make_shared<ProcedureCall::Input>();
-  Transaction& queue = input->queue = std::exchange(session.transaction(), {});
+/// Moves the plan's commands into the request, and returns their queue positions.
+std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
+                                       ProcedureCall::Input* input) {
+  WorkerScripts& scripts = session.hub().scripts();
+  Transaction& queue = session.transaction();
+  input->is_whole_store_counted = plan.uses_whole_store;
   input->request.is_transaction = true;
+  input->request.needs_overlay = plan.needs_overlay;
+  input->request.traces = plan.changes_tracking;
   input->request.watched = session.watches().take();
-  input->request.commands.reserve(plan.on_keys.size());
+  input->request.commands.reserve(plan.commands.size());
   std::vector<size_t> positions;
-  positions.reserve(plan.on_keys.size());
-  size_t loaded = 0;
-  for (auto& [position, command] : plan.on_keys) {
+  positions.reserve(plan.commands.size());
+  size_t loaded = queue.position();
+  for (auto& [position, command] : plan.commands) {
     if (is_script_call(*command.spec)) {
       std::string error;
       // A SCRIPT LOAD runs, and reports its errors, after the commit. Its script is needed now.
@@ -256,12 +191,37 @@ void exec_at_leader(Call& call, QueuePlan& plan) {
         continue;
       }
     } else if (is_on_versions(*command.spec) &&
-               !inspect_versions_command(session, command, input.get())) {
+               !inspect_versions_command(session, command, input)) {
       continue;
     }
     positions.push_back(position);
     input->request.commands.push_back(std::move(command));
   }
+  return positions;
+}
+
+void run_later_segment(Call& call) {
+  Session& session = call.session();
+  QueuePlan plan = plan_segment(session, session.transaction().position());
+  session.transaction().set_next_segment(plan.end, run_later_segment);
+  if (plan.commands.empty()) {
+    return call.no_reply();
+  }
+  auto input = std::make_shared<ProcedureCall::Input>();
+  std::vector<size_t> positions = build_exec_request(session, plan, input.get());
+  for (ProcedureCommand& command : input->request.commands) {
+    input->queue.queue(*command.spec, command.args);
+    command.args = input->queue.args_of(input->queue.size() - 1);
+  }
+  call.start(std::make_unique<SegmentCall>(session, std::move(input), plan.footprint,
+                                           std::move(positions)));
+}
+
+void exec_at_leader(Call& call, QueuePlan& plan) {
+  Session& session = call.session();
+  auto input = std::make_shared<ProcedureCall::Input>();
+  std::vector<size_t> positions = build_exec_request(session, plan, input.get());
+  const Transaction& queue = input->queue = std::exchange(session.transaction(), {});
   const bool hands_back =
       session.in_flight() == 1 && (!queue.is_self_contained() || session.is_observed() ||
                                    queue.queued_bytes() >= kLargeValueBytes);
@@ -278,33 +238,38 @@ void refuse_transaction(Call& call, std::string_view error) {
 /// Session::route() has checked the queue against the user's rules.
 void run_exec(Call& call) {
   Session& session = call.session();
-  const Transaction& transaction = session.transaction();
+  Transaction& transaction = session.transaction();
   if (!transaction.queueing()) {
     return call.error(error_text::kExecWithoutMulti);
   }
   if (transaction.broken()) {
     return refuse_transaction(call, error_text::kExecAbort);
   }
-  QueuePlan plan = plan_queue(session);
-  const Footprint& footprint = plan.footprint;
-  const bool is_watched = !session.watches().empty();
-  const bool is_atomic = !plan.on_keys.empty() && !footprint.spans_partitions &&
-                         !plan.changes_all && plan.is_separable && (is_watched || !plan.reads_all);
+  QueuePlan plan = plan_segment(session, 0);
+  for (size_t start = plan.end; start < transaction.size() && plan.obstacle == nullptr;) {
+    const QueuePlan later = plan_segment(session, start);
+    plan.obstacle = later.obstacle;
+    plan.uses_whole_store |= later.uses_whole_store;
+    start = later.end;
+  }
+  if (plan.obstacle != nullptr) {
+    return refuse_transaction(call,
+                              "EXECABORT Transaction discarded: it cannot run atomically because "
+                              "later commands depend on '" +
+                                  std::string(plan.obstacle->name) +
+                                  "'; send that command before MULTI, nothing was applied");
+  }
+  call.hub().stats().whole_store_not_isolated += plan.uses_whole_store ? 1 : 0;
+  transaction.set_next_segment(plan.end, run_later_segment);
   // A single command is atomic by itself, and keeps its own quorum.
   const bool is_trivial =
-      plan.on_keys.size() == 1 &&
-      (footprint.keys <= 1 || is_script_call(*plan.on_keys.front().second.spec)) && !is_watched &&
-      session.in_flight() == 1;
-  if (is_atomic && !is_trivial) {
-    exec_at_leader(call, plan);
-  } else if (!is_watched) {
-    start_without_isolation(call);
-  } else if (plan.on_keys.empty() && !plan.changes_all) {
-    call.start(std::make_unique<CheckThenRun>());
-  } else if (plan.changes_all || footprint.spans_slot_ranges) {
-    refuse_transaction(call, kSeveralPartitions);
+      plan.commands.size() == 1 &&
+      (plan.footprint.keys <= 1 || is_script_call(*plan.commands.front().second.spec)) &&
+      !plan.has_other_effects && session.in_flight() == 1;
+  if (session.watches().empty() && (plan.commands.empty() || is_trivial)) {
+    start_transaction(call);
   } else {
-    refuse_transaction(call, footprint.spans_partitions ? kSeveralLayers : kNotAsOne);
+    exec_at_leader(call, plan);
   }
 }
 

@@ -81,6 +81,8 @@ bool KeyWait::passes_over(const Outcome& outcome) {
     case OutcomeCode::kNoReplicas:
     case OutcomeCode::kNoQuorumRead:
     case OutcomeCode::kKeyMoves:
+    case OutcomeCode::kKeyInDoubt:
+    case OutcomeCode::kLocksLost:
     case OutcomeCode::kOverloaded:
       retries_ = has_waited();
       return has_waited();

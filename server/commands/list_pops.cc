@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/types/list_commands.h"
+#include "server/commands/blocking_move.h"
 #include "server/commands/families.h"
 #include "server/commands/move_element.h"
 #include "server/commands/pop_first.h"
@@ -79,41 +80,15 @@ void run_bpop(Call& call) {
 }
 
 /// BLMOVE, BRPOPLPUSH.
-class MoveWhenThere final : public MoveElement {
- public:
-  MoveWhenThere(ListEnd from, ListEnd to, uint64_t timeout_ms)
-      : MoveElement(from, to),
-        wait_(
-            {.type = kTypeList, .timeout_ms = timeout_ms},
-            [this](Call& woken, std::span<const uint32_t>) { move(woken); }, tell_timeout) {}
-
- private:
-  /// Redis tells the two apart.
-  static void tell_timeout(Call& call) {
-    const bool might_wait =
-        !call.session().transaction().running() && !call.session().is_of_script();
-    might_wait ? call.reply().null_array() : call.reply().null();
-  }
-
-  void begin(Call& call) override {
-    wait_.begin(call, args());
-    move(call);
-  }
-  void move(Call& call) {
-    wait_.is_client_gone(call) ? tell_timeout(call) : MoveElement::begin(call);
-  }
-  void none_found(Call& call) override { wait_.found_nothing(call); }
-  bool passes_over(const Outcome& outcome) override {
-    return outcome.code != OutcomeCode::kOk && wait_.passes_over(outcome);
-  }
-  void put_in_line(Operation* operation) const override { wait_.put_in_line(operation); }
-
-  KeyWait wait_;
-};
-
 void move_when_there(Call& call, ListEnd from, ListEnd to) {
-  if (const auto timeout_ms = wait_seconds(call, call.arg_count() - 1); timeout_ms) {
-    call.start(std::make_unique<MoveWhenThere>(from, to, *timeout_ms));
+  const auto timeout_ms = wait_seconds(call, call.arg_count() - 1);
+  if (!timeout_ms) {
+    return;
+  }
+  if (call.session().is_in_procedure()) {
+    call.start(std::make_unique<MoveElement>(from, to));
+  } else {
+    start_blocking_move(call, *timeout_ms);
   }
 }
 

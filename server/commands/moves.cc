@@ -1,4 +1,3 @@
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -14,8 +13,8 @@
 #include "server/commands/read.h"
 #include "server/commands/stages.h"
 
-// Commands that write one key by what others hold. The keys may live at different nodes, so each
-// key's part is a request of its own and the whole is not atomic, unless it runs in a procedure.
+// These commands always run in a procedure. The only write that can be refused comes first, so a
+// command that fails changes nothing.
 
 namespace kindred {
 
@@ -39,8 +38,7 @@ class CopyTo : public Stages {
   virtual void source_missing(Call& call) = 0;
   /// The target exists and is to be left alone.
   virtual void target_exists(Call& call) = 0;
-  /// The target is written; `source` is what was read.
-  virtual void copied(Call& call, const State& source) = 0;
+  virtual void copied(Call& call) = 0;
 
  private:
   KeyRef target_key(Call& call) const {
@@ -68,10 +66,6 @@ class CopyTo : public Stages {
     const Value resolved = std::move(read.value);
     source_ = std::move(read.state);
     found = winner(source_, call.now_ms());
-    if (found == nullptr) {  // it expired just now
-      source_missing(call);
-      return;
-    }
     Operation write;
     write.kind = target_.only_if_absent ? OpKind::kModify : OpKind::kSet;
     write.key = target_key(call);
@@ -93,7 +87,7 @@ class CopyTo : public Stages {
         target_exists(answered);
         return;
       }
-      copied(answered, source_);
+      copied(answered);
     });
   }
 
@@ -124,11 +118,9 @@ class CopyKey final : public CopyTo {
  private:
   void source_missing(Call& call) override { call.reply().integer(0); }
   void target_exists(Call& call) override { call.reply().integer(0); }
-  void copied(Call& call, const State&) override { call.reply().integer(1); }
+  void copied(Call& call) override { call.reply().integer(1); }
 };
 
-/// The old name goes with exactly the versions that were read: what another client writes under it
-/// meanwhile stays.
 class Rename final : public CopyTo {
  public:
   explicit Rename(CopyTarget target) : CopyTo(target), tells_number_(target.only_if_absent) {}
@@ -139,13 +131,9 @@ class Rename final : public CopyTo {
                                        : call.error(error_text::kNoSuchKey);
   }
   void target_exists(Call& call) override { call.reply().integer(0); }
-  void copied(Call& call, const State& source) override {
-    Operation remove = operation(call, OpKind::kRemove, 1);
-    if (call.session().is_in_procedure()) {
-      pack_change(string_change::Delete{}, &remove);
-    } else {
-      remove.context = context_of_read(source);
-    }
+  void copied(Call& call) override {
+    Operation remove = operation(call, OpKind::kModify, 1);
+    pack_change(string_change::Delete{}, &remove);
     ask_one(call, remove, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (!any_failed(answered, outcomes, true)) {
         done(answered);
@@ -179,97 +167,48 @@ void rename_to_itself(Call& call, bool tells_number) {
   });
 }
 
-/// Looks whether any key exists, then sets each only if it is absent. Where one appears in between,
-/// the versions that were written are removed again.
+/// MSETNX reads all its keys, and then sets them if none exists.
 class SetManyIfAbsent final : public Stages {
  private:
-  void begin(Call& call) override {
-    choose_arguments();
-    std::vector<Operation> reads;
-    for (const size_t index : keys_) {
-      reads.push_back(operation(call, OpKind::kRead, index));
+  void begin(Call& call) override { check_from(call, 1); }
+
+  void check_from(Call& call, size_t index) {
+    if (index == args().size()) {
+      return write_from(call, 1);
     }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      if (any_failed(answered, outcomes, false)) {
+    Operation read = operation(call, OpKind::kRead, index);
+    read.flags = op_flag::kWithoutValues;
+    ask_one(call, read, [this, index](Call& answered, std::vector<Outcome>& outcomes) {
+      if (answered.failed(outcomes.front())) {
         return;
       }
-      const uint64_t now_ms = answered.now_ms();
-      const bool exists = std::any_of(
-          outcomes.begin(), outcomes.end(),
-          [&](const Outcome& outcome) { return found_sibling(outcome, now_ms) != nullptr; });
-      if (exists) {
-        answered.reply().integer(0);
-      } else {
-        write(answered);
+      if (found_sibling(outcomes.front(), answered.now_ms()) != nullptr) {
+        return answered.reply().integer(0);
       }
+      check_from(answered, index + 2);
     });
   }
 
-  Operation write_of(Call& call, size_t index) const {
+  /// A conditional write waits until an expired key has expired by every node's clock. It finds a
+  /// value only if the command names the key twice, and then the last value counts.
+  void write_from(Call& call, size_t index, bool if_absent = true) {
+    if (index == args().size()) {
+      return call.reply().integer(1);
+    }
     Operation write = operation(call, OpKind::kModify, index);
     pack_change(string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
-                                              .terms = {.if_absent = true}},
+                                              .terms = {.if_absent = if_absent}},
                 &write);
-    return write;
-  }
-
-  /// Of a key that comes twice the last value counts.
-  void choose_arguments() {
-    std::vector<std::string_view> names;
-    for (size_t i = args().size() - 2; i < args().size(); i -= 2) {
-      if (std::find(names.begin(), names.end(), arg(i)) == names.end()) {
-        names.push_back(arg(i));
-        keys_.push_back(i);
-      }
-      if (i == 1) {
-        break;
-      }
-    }
-  }
-
-  void write(Call& call) {
-    std::vector<Operation> writes;
-    for (const size_t index : keys_) {
-      writes.push_back(write_of(call, index));
-    }
-    ask_all(call, writes, [this](Call& answered, std::vector<Outcome>& outcomes) {
-      const bool refused =
-          std::any_of(outcomes.begin(), outcomes.end(), [](const Outcome& outcome) {
-            return outcome.code == OutcomeCode::kOk && !outcome.applied;
-          });
-      if (refused) {
-        take_back(answered, outcomes);
+    ask_one(call, write, [this, index, if_absent](Call& answered, std::vector<Outcome>& outcomes) {
+      if (any_failed(answered, outcomes, index > 1)) {
         return;
       }
-      const bool some_written = outcomes.size() > 1;
-      if (!any_failed(answered, outcomes, some_written)) {
-        answered.reply().integer(1);
+      if (if_absent && !outcomes.front().applied) {
+        return write_from(answered, index, /*if_absent=*/false);
       }
+      write_from(answered, index + 2);
     });
   }
-
-  void take_back(Call& call, const std::vector<Outcome>& written) {
-    std::vector<Operation> removals;
-    for (size_t i = 0; i < written.size(); ++i) {
-      if (written[i].dot.is_zero()) {
-        continue;
-      }
-      Operation removal = operation(call, OpKind::kRemove, keys_[i]);
-      removal.context.covered.add_dot(written[i].dot);
-      removals.push_back(std::move(removal));
-    }
-    if (removals.empty()) {
-      call.reply().integer(0);
-      return;
-    }
-    ask_all(call, removals, [](Call& answered, std::vector<Outcome>& outcomes) {
-      if (!any_failed(answered, outcomes, true)) {
-        answered.reply().integer(0);
-      }
-    });
-  }
-
-  std::vector<size_t> keys_;  // arguments
 };
 
 void run_rename(Call& call) {
@@ -318,10 +257,6 @@ void run_msetnx(Call& call) {
     call.error(arity_error(call.spec()));
     return;
   }
-  if (call.arg_count() / 2 > kPartsMax) {
-    call.error("ERR MSETNX takes at most " + std::to_string(kPartsMax) + " keys");
-    return;
-  }
   call.start(std::make_unique<SetManyIfAbsent>());
 }
 
@@ -359,7 +294,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Moves a key to another database. Atomic within one partition.",
+     .summary = "Moves a key to another database.",
      .syntax = "key db"},
     {.name = "msetnx",
      .id = CommandId::kMsetnx,
@@ -373,7 +308,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "string",
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
-     .summary = "Sets several keys unless one of them exists. Atomic within one partition.",
+     .summary = "Sets several keys unless one of them exists.",
      .syntax = "key value [key value ...]",
      .tips = "request_policy:multi_shard response_policy:agg_min"},
     {.name = "rename",
@@ -392,7 +327,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Renames a key. Atomic within one partition.",
+     .summary = "Renames a key.",
      .syntax = "key newkey"},
     {.name = "renamenx",
      .id = CommandId::kRenamenx,

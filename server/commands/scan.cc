@@ -16,6 +16,7 @@
 #include "server/commands/options.h"
 #include "server/commands/read.h"
 #include "server/session/outcome_text.h"
+#include "server/session/store_overlay.h"
 
 namespace kindred {
 
@@ -55,6 +56,9 @@ class Walk : public Task {
     if (refuse_while_carried(call)) {
       ended_ = true;
       return;
+    }
+    if (const StoreOverlay* const overlay = call.session().store_overlay()) {
+      overlay->correct_page(cursor_, &page);
     }
     cursor_ = page.cursor;
     const DatabaseId database = call.database_id();

@@ -12,8 +12,7 @@
 #include "server/commands/options.h"
 #include "server/commands/stages.h"
 
-// Commands on several sets. The sets may lie at different nodes: each is read by a request of its
-// own, and what is made of them is one more write.
+// Commands on several sets.
 
 namespace kindred {
 

@@ -100,8 +100,7 @@ void run_sscan(Call& call) {
   run_element_scan(call, kTypeSet);
 }
 
-/// SMOVE. The sets may lie at different nodes, so the member is added there before it is removed
-/// here: whatever fails, it is in one of them. Who finds it gone by then takes it back.
+/// SMOVE runs in a procedure. It adds before it removes, because only the addition can be refused.
 class MoveMember final : public Stages {
  private:
   ElementRequest on_member(What what) const {
@@ -131,7 +130,7 @@ class MoveMember final : public Stages {
       if (!is_there || arg(1) == arg(2)) {
         answered.reply().integer(is_there ? 1 : 0);
       } else if (ItemReader(outcomes[1].value.bytes()).next()) {
-        remove(answered, /*is_new_there=*/false);
+        remove(answered);
       } else {
         add(answered);
       }
@@ -142,30 +141,16 @@ class MoveMember final : public Stages {
     ask_one(call, at(call, 2, What::kPut, &bytes_[0]),
             [this](Call& answered, std::vector<Outcome>& outcomes) {
               if (!any_failed(answered, outcomes, false)) {
-                remove(answered, outcomes.front().integer > 0);
+                remove(answered);
               }
             });
   }
 
-  void remove(Call& call, bool is_new_there) {
+  void remove(Call& call) {
     ask_one(call, at(call, 1, What::kRemove, &bytes_[0]),
-            [this, is_new_there](Call& answered, std::vector<Outcome>& outcomes) {
-              if (any_failed(answered, outcomes, true)) {
-                return;
-              }
-              if (outcomes.front().integer > 0 || !is_new_there) {
-                answered.reply().integer(outcomes.front().integer);
-              } else {
-                take_back(answered);
-              }
-            });
-  }
-
-  void take_back(Call& call) {
-    ask_one(call, at(call, 2, What::kRemove, &bytes_[0]),
             [](Call& answered, std::vector<Outcome>& outcomes) {
               if (!any_failed(answered, outcomes, true)) {
-                answered.reply().integer(0);
+                answered.reply().integer(1);
               }
             });
   }

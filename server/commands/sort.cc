@@ -105,8 +105,7 @@ std::optional<Lookup> lookup_of(std::string_view pattern, std::string_view eleme
   return lookup;
 }
 
-/// SORT, SORT_RO of a list, set or sorted set. The keys that patterns name may lie anywhere: each
-/// is a request.
+/// SORT, SORT_RO of a list, set or sorted set.
 class Sort final : public Stages {
  public:
   explicit Sort(SortOptions options) : options_(std::move(options)) {}

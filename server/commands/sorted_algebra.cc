@@ -21,7 +21,7 @@
 #include "server/commands/stages.h"
 #include "server/commands/store_members.h"
 
-// Commands on several sorted sets, which may lie at different nodes: each is a request of its own.
+// Commands on several sorted sets.
 
 namespace kindred {
 

@@ -69,6 +69,7 @@ struct Config {
   uint32_t write_quorum = 2;
   uint32_t durable_quorum = 0;
   DurabilityDirective durability = DurabilityDirective::kGroup;
+  bool strict_pipeline_order = false;
   bool sloppy_quorum = true;
   uint64_t hint_ttl_ms = 10'800'000;
   uint64_t hint_store_bytes_max = 1ULL << 30;

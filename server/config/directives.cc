@@ -19,6 +19,7 @@ constexpr Choice<DurabilityDirective> kDurabilities[] = {{"none", DurabilityDire
                                                          {"async", DurabilityDirective::kAsync},
                                                          {"group", DurabilityDirective::kGroup}};
 constexpr Choice<bool> kYesOrNo[] = {{"yes", true}, {"no", false}};
+constexpr Choice<bool> kPipelineOrders[] = {{"partition", false}, {"strict", true}};
 constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
 constexpr Choice<TlsClients> kTlsClients[] = {
     {"yes", TlsClients::kYes}, {"no", TlsClients::kNo}, {"optional", TlsClients::kOptional}};
@@ -258,6 +259,11 @@ constexpr Directive kDirectives[] = {
      "How safe a copy is before it counts: in memory, written to the log, or synced (one sync "
      "serves all writes that wait). The memory engine has none.",
      set_choice<&Config::durability, kDurabilities>, print_choice<&Config::durability, kDurabilities>},
+    {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
+     "Whether a connection's commands take effect in order within each partition, or over all keys. "
+     "With `strict` each command waits for the previous one, so a pipeline costs one quorum round "
+     "trip for each command, and one disk sync for each write. Connections still run in parallel.",
+     set_choice<&Config::strict_pipeline_order, kPipelineOrders>, print_choice<&Config::strict_pipeline_order, kPipelineOrders>},
     {"sloppy-quorum", "yes|no", "yes", kRuntime, kOnce,
      "Whether other nodes may stand in for replicas that are down, so that W and R are met without "
      "them. With `no` hints are kept all the same, but count for nothing.",

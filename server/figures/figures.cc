@@ -18,6 +18,10 @@ void WorkerFigures::add(const WorkerFigures& other) {
   shard.leader_entries += other.shard.leader_entries;
   shard.leader_retries += other.shard.leader_retries;
   shard.leaderless_requests += other.shard.leaderless_requests;
+  shard.cross_partition_commits += other.shard.cross_partition_commits;
+  shard.transaction_restarts += other.shard.transaction_restarts;
+  shard.prepared_transactions += other.shard.prepared_transactions;
+  shard.in_doubt_transactions += other.shard.in_doubt_transactions;
   shard.catch_ups += other.shard.catch_ups;
   shard.catch_up_bytes += other.shard.catch_up_bytes;
   shard.read_repairs += other.shard.read_repairs;

@@ -199,8 +199,7 @@ void stats_section(const NodeFigures& figures, std::string* out) {
   line(out, "evicted_keys", uint64_t{0});
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "exec_not_isolated", sessions.exec_not_isolated);
-  line(out, "scripts_not_isolated", sessions.scripts_not_isolated);
-  line(out, "commands_not_isolated", sessions.commands_not_isolated);
+  line(out, "whole_store_not_isolated", sessions.whole_store_not_isolated);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
   line(out, "pubsub_channels", figures.sum.listened_count(ListenKind::kChannel));
@@ -235,6 +234,10 @@ void replication_section(const NodeFigures& figures, std::string* out) {
   line(out, "leader_entries", shard.leader_entries);
   line(out, "leader_retries", shard.leader_retries);
   line(out, "leaderless_requests", shard.leaderless_requests);
+  line(out, "cross_partition_commits", shard.cross_partition_commits);
+  line(out, "transaction_restarts", shard.transaction_restarts);
+  line(out, "prepared_transactions", shard.prepared_transactions);
+  line(out, "in_doubt_transactions", shard.in_doubt_transactions);
   line(out, "catch_ups", shard.catch_ups);
   line(out, "catch_up_bytes", shard.catch_up_bytes);
   line(out, "read_repairs", shard.read_repairs);

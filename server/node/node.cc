@@ -77,6 +77,7 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
 }
 
 void Node::make_workers() {
+  shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   troubles_.assign(worker_count_, StorageTrouble::kNone);
   for (uint8_t i = 0; i < worker_count_; ++i) {
     Worker::Setup setup;

@@ -27,6 +27,8 @@ class ShardOutlet {
   virtual void deliver_outcome(ClientToken token, Outcome&& outcome) = 0;
   virtual void deliver_page(ClientToken token, ScanPage&& page) = 0;
   virtual void deliver_wake(MessageId wait) = 0;
+  /// See ShardPorts::post().
+  virtual void deliver_step(StepMail mail) = 0;
   /// See ShardPorts::make_procedure().
   virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
   /// A sealed frame of a turn's messages to `to`; the bytes hold during the call.
@@ -116,6 +118,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
+  void post(StepMail mail) override { outlet_.deliver_step(std::move(mail)); }
   uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
   StoreStatus store_collection(const KeyRef& key, const LargeKeys::Shared& all,
                                Durability durability, StoreToken token) override {

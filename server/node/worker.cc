@@ -206,6 +206,8 @@ SessionSettings Worker::session_settings() const {
   settings.slow_log_us = config_->slowlog_log_slower_than_us;
   settings.slow_log_length_max = config_->slowlog_max_len;
   settings.request_timeout_ms = config_->request_timeout_ms;
+  settings.sloppy_quorum = config_->sloppy_quorum;
+  settings.strict_pipeline_order = config_->strict_pipeline_order;
   settings.busy_script_ms = config_->busy_reply_threshold_ms;
   return settings;
 }
@@ -299,6 +301,9 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
   store_->flush();
   note_filling_copies();
   is_inventory_taken_ = true;
+  for (StepMail& mail : std::exchange(early_steps_, {})) {
+    handle(mail);
+  }
   refresh_news();
   tell_progress();
   return inventory;
@@ -506,6 +511,14 @@ void Worker::handle(ForwardedPage& answer) {
   hub_.scan_done(answer.token, std::move(answer.page));
 }
 
+void Worker::handle(StepMail& mail) {
+  if (is_inventory_taken_) {
+    driver_->shard().deliver(std::move(mail));
+  } else {
+    early_steps_.push_back(std::move(mail));
+  }
+}
+
 void Worker::handle(NewClient& client) {
   serve(client);
 }
@@ -532,6 +545,12 @@ void Worker::deliver_page(ClientToken token, ScanPage&& page) {
   } else {
     send_to(origin, ForwardedPage{without_origin(token), std::move(page)});
   }
+}
+
+// The mail needs no copy, because its contents are immutable and have atomic reference counts.
+void Worker::deliver_step(StepMail mail) {
+  const uint8_t owner = worker_of(mail.to);
+  send_to(owner, std::move(mail));
 }
 
 void Worker::want_document(NodeId holder) {

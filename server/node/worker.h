@@ -166,6 +166,7 @@ class Worker final : public ShardOutlet {
   void handle(ArrivedLargeFrame& arrived);
   void handle(DepartingFrame& departing);
   void handle(DepartingLargeFrame& departing);
+  void handle(StepMail& mail);
   void handle(NewClient& client);
   void handle(Errand& errand);
   void end_turn();
@@ -188,6 +189,7 @@ class Worker final : public ShardOutlet {
   void deliver_outcome(ClientToken token, Outcome&& outcome) override;
   void deliver_page(ClientToken token, ScanPage&& page) override;
   void deliver_wake(MessageId wait) override;
+  void deliver_step(StepMail mail) override;
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void deliver_frame(NodeId to, std::string_view frame) override;
   void deliver_large(NodeId to, LargeFrame frame) override;
@@ -223,6 +225,7 @@ class Worker final : public ShardOutlet {
   Mailbox<std::shared_ptr<const Changes>> changed_keys_;  // by the other workers' clients
   std::vector<WorkerMessage> arrived_;
   std::vector<std::vector<WorkerMessage>> outboxes_;  // by worker
+  std::vector<StepMail> early_steps_;                 // arrived before the shard had read its logs
 
   std::unique_ptr<StateStore> store_;
   SessionSettings settings_;

@@ -6,6 +6,7 @@
 #include <string>
 #include <variant>
 
+#include "replication/ports/leader_messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
@@ -99,6 +100,6 @@ struct Errand {
 using WorkerMessage =
     std::variant<ForwardedOperation, ForwardedScan, ForwardedOutcome, ForwardedPage, ForwardedWait,
                  WokenClient, ArrivedFrame, ArrivedLargeFrame, DepartingFrame, DepartingLargeFrame,
-                 NewClient, Errand>;
+                 StepMail, NewClient, Errand>;
 
 }  // namespace kindred

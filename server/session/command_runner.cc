@@ -9,6 +9,8 @@
 #include "server/lua/runner.h"
 #include "server/lua/script_bugs.h"
 #include "server/session/call.h"
+#include "server/session/command_traits.h"
+#include "server/session/procedure_call.h"
 #include "server/session/procedure_effects.h"
 
 namespace kindred {
@@ -16,14 +18,14 @@ namespace kindred {
 namespace {
 
 constexpr auto kProcedureTimeSlice = std::chrono::milliseconds(1);
+/// A longer wait for a key is taken to be a wait for its lock, and does not make a script busy.
+constexpr uint64_t kLockWaitMsMin = 50;
 constexpr uint64_t kVerdictIntervalMs = 100;
 /// A script is aborted if its client's node does not answer for this long.
 constexpr uint64_t kVerdictTimeoutMs = 5000;
 constexpr size_t kTraceBytesMax = size_t{16} << 20;
 constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
 constexpr size_t kTransactionReplyBytesMax = size_t{256} << 20;
-constexpr std::string_view kTooManyScripts =
-    "TRYAGAIN too many scripts run at this node, nothing was applied";
 
 std::string_view denial_text(Denial denial) {
   switch (denial) {
@@ -36,7 +38,7 @@ std::string_view denial_text(Denial denial) {
   }
 }
 
-/// Counting the subscribers blocks the partition for a round trip, and most scripts discard the
+/// Counting the subscribers keeps the keys locked for a round trip, and most scripts discard the
 /// count.
 bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
   return is_call_statement(
@@ -85,18 +87,31 @@ CommandRunner::~CommandRunner() {
 }
 
 CommandRunner::Progress CommandRunner::resume() {
+  if (is_yielding_ && result_.status == ProcedureResult::Status::kDone) {
+    return Progress::kSuspended;
+  }
+  if (blocked_ms_ != 0) {
+    const uint64_t waited_ms = hub_.service().mono_ms() - std::exchange(blocked_ms_, 0);
+    began_ms_ += waited_ms >= kLockWaitMsMin ? waited_ms : 0;
+  }
   const auto slice_end = std::chrono::steady_clock::now() + kProcedureTimeSlice;
   if (lua_ != nullptr) {
     lua_->begin_turn();
   }
   while (result_.status == ProcedureResult::Status::kDone &&
          result_.commands.size() < request_.commands.size()) {
+    if (is_cluster_call_due_) {
+      return schedule_cluster_call() ? Progress::kSuspended : Progress::kWaitsForKeys;
+    }
     if (pending_ != nullptr) {
       if (session_->poll()) {
         take_reply();
       } else if (result_.status == ProcedureResult::Status::kDone) {
-        return session_->blocked_operation() != nullptr ? Progress::kWaitsForKeys
-                                                        : Progress::kSuspended;
+        if (session_->blocked_operation() == nullptr) {
+          return Progress::kSuspended;
+        }
+        blocked_ms_ = hub_.service().mono_ms();
+        return Progress::kWaitsForKeys;
       }
     } else if (lua_ != nullptr) {
       if (!resume_lua()) {
@@ -104,8 +119,8 @@ CommandRunner::Progress CommandRunner::resume() {
       }
     } else if (!result_.commands.empty() && std::chrono::steady_clock::now() > slice_end) {
       return yield();
-    } else {
-      start_command();
+    } else if (!start_command()) {
+      return Progress::kLacksRunner;
     }
   }
   return Progress::kEnded;
@@ -123,16 +138,21 @@ void CommandRunner::run_next_turn(std::function<void()> job) {
 }
 
 CommandRunner::Progress CommandRunner::yield() {
-  run_next_turn(wake_);
+  is_yielding_ = true;
+  run_next_turn([this] {
+    is_yielding_ = false;
+    wake_();
+  });
   return Progress::kSuspended;
 }
 
-void CommandRunner::start_command() {
+/// Returns false if the worker has no session or Lua runner left.
+bool CommandRunner::start_command() {
   WorkerScripts& scripts = hub_.scripts();
   if (session_ == nullptr) {
     session_ = scripts.take_session();
     if (session_ == nullptr) {
-      return abort(kTooManyScripts);
+      return false;
     }
     session_->begin({scripts.user_with(request_.user_rules), is_atomic() ? 0 : client_->info().id,
                      is_atomic() ? &keys_ : nullptr, wake_});
@@ -140,17 +160,35 @@ void CommandRunner::start_command() {
   const ProcedureCommand& next = command();
   session_->select(next.database, next.script.has_value());
   if (!next.script) {
-    pending_ = next.spec;
-    return session_->run(*next.spec, next.args, next.version, next.spec->run);
+    start_call(*next.spec);
+    return true;
   }
   lua_ = scripts.take_runner();
   if (lua_ == nullptr) {
-    return abort(kTooManyScripts);
+    return false;
   }
   scripts.note_running(this);
   began_ms_ = asked_ms_ = verdict_ms_ = hub_.service().mono_ms();
   has_visible_writes_ = false;
   start_lua();
+  return true;
+}
+
+void CommandRunner::run_pending(CommandHandler handler) {
+  lua_ != nullptr ? session_->run(*pending_, lua_->arguments(), lua_->resp_version(), handler)
+                  : session_->run(*pending_, command().args, command().version, handler);
+}
+
+void CommandRunner::count_call(CommandId id, std::string_view reply) {
+  const std::string_view prefix =
+      reply.starts_with('-') ? reply.substr(1, reply.find_first_of(" \r") - 1) : "";
+  for (CallCount& calls : result_.calls) {
+    if (calls.command == id && calls.error_prefix == prefix) {
+      ++calls.count;
+      return;
+    }
+  }
+  result_.calls.push_back({id, 1, std::string(prefix)});
 }
 
 void CommandRunner::take_reply() {
@@ -158,7 +196,7 @@ void CommandRunner::take_reply() {
   if (lua_ == nullptr) {
     return end_command(session_->reply());
   }
-  count_nested_call(hub_.stats(), spec, session_->reply());
+  count_call(spec.id, session_->reply());
   lua_->answer(session_->reply());
   if (keys_.written_bytes() > kScriptWriteBytesMax) {
     lua_->abort("the script changes its keys too often, or by too much");
@@ -171,7 +209,10 @@ void CommandRunner::end_command(std::string_view reply) {
     reply_bytes_ += bulk.value.size();
   }
   if (request_.is_transaction && reply_bytes_ + reply.size() > kTransactionReplyBytesMax) {
-    result_.status = is_atomic() ? ProcedureResult::Status::kNotAtomic : result_.status;
+    if (is_atomic()) {
+      result_.refuse(
+          "ERR too large to run atomically: the replies exceed 256 MB, nothing was applied");
+    }
     reply = "-ERR the command was executed, but the transaction's replies exceed 256 MB\r\n";
     bulks.clear();
   } else {
@@ -210,6 +251,7 @@ bool CommandRunner::resume_lua() {
   switch (lua_->is_turn_over() ? ScriptRunner::Pause::kTurn : lua_->resume()) {
     case ScriptRunner::Pause::kCommand:
       if (const CommandSpec* const spec = check_call()) {
+        trace(*spec, /*is_denied=*/false);
         start_call(*spec);
       }
       break;
@@ -279,11 +321,14 @@ void CommandRunner::check_access() {
 }
 
 void CommandRunner::start_call(const CommandSpec& spec) {
-  trace(spec, /*is_denied=*/false);
   pending_ = &spec;
+  result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
   CommandHandler handler = spec.run;
   if (!is_atomic()) {
     has_visible_writes_ |= spec.has(CommandFlag::kWrite);
+    if (is_on_keys(spec) && spec.has(CommandFlag::kWrite) && !is_per_key(spec)) {
+      handler = run_as_procedure;
+    }
   } else if (publishes(spec)) {
     result_.is_confined = false;
     if (!KINDRED_SCRIPT_BUG(published_before_the_write)) {
@@ -292,24 +337,36 @@ void CommandRunner::start_call(const CommandSpec& spec) {
   } else if (!is_on_keys(spec) && spec.needs_cluster) {
     return start_cluster_call(spec);
   }
-  session_->run(spec, lua_->arguments(), lua_->resp_version(), handler);
+  run_pending(handler);
 }
 
-/// Commands such as KEYS see only committed writes, and those such as FLUSHDB cannot be rolled
-/// back.
+/// Commands such as KEYS read the committed store, so they have to follow all earlier commands of
+/// the connection. Those such as FLUSHDB cannot be rolled back.
 void CommandRunner::start_cluster_call(const CommandSpec& spec) {
   result_.is_confined = false;
-  if (has_effect(spec) || (spec.has(CommandFlag::kReadonly) && !keys_.last_dot().is_zero())) {
-    result_.status = ProcedureResult::Status::kNotAtomic;
-  } else if (!request_.is_first) {
+  if (changes_whole_store(spec)) {
+    result_.status = ProcedureResult::Status::kFlushes;
+  } else if (has_effect(spec) && spec.waits_for_all) {
+    result_.refuse("ERR a script cannot change the cluster configuration, nothing was applied");
+  } else if (!request_.is_first || (reads_whole_store(spec) && !keys_.start_overlay())) {
     result_.status = ProcedureResult::Status::kResend;
   } else {
-    // The command may call the shard, which a procedure must not do.
-    run_next_turn([this, &spec] {
-      session_->run(spec, lua_->arguments(), lua_->resp_version(), spec.run);
-      wake_();
-    });
+    is_cluster_call_due_ = true;
   }
+}
+
+/// The command starts in the next turn, because it may call the shard. Returns false if the
+/// procedure has to wait for its keys first.
+bool CommandRunner::schedule_cluster_call() {
+  if (!keys_.refresh_overlay()) {
+    return false;
+  }
+  is_cluster_call_due_ = false;
+  run_next_turn([this] {
+    run_pending(pending_->run);
+    wake_();
+  });
+  return true;
 }
 
 void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
@@ -336,7 +393,8 @@ void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
 // --- long scripts ---
 
 uint64_t CommandRunner::running_ms() const {
-  return lua_ != nullptr ? hub_.service().mono_ms() - began_ms_ : 0;
+  return lua_ != nullptr ? (blocked_ms_ != 0 ? blocked_ms_ : hub_.service().mono_ms()) - began_ms_
+                         : 0;
 }
 
 bool CommandRunner::is_busy() const {

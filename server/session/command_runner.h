@@ -23,6 +23,7 @@ class CommandRunner {
     kEnded,         // see result()
     kWaitsForKeys,  // ProcedureKeys is loading a key
     kSuspended,     // `wake` will be called once
+    kLacksRunner,   // all Lua runners or internal sessions of the worker are in use
   };
 
   /// Without a `client`, the commands work on keys(). With one, they are ordinary requests in that
@@ -60,7 +61,9 @@ class CommandRunner {
   bool is_atomic() const { return client_ == nullptr; }
   void run_next_turn(std::function<void()> job);
   Progress yield();
-  void start_command();
+  [[nodiscard]] bool start_command();
+  void run_pending(CommandHandler handler);
+  void count_call(CommandId id, std::string_view reply);
   void take_reply();
   void end_command(std::string_view reply);
   void abort(std::string_view error);
@@ -72,6 +75,7 @@ class CommandRunner {
   void check_access();
   void start_call(const CommandSpec& spec);
   void start_cluster_call(const CommandSpec& spec);
+  [[nodiscard]] bool schedule_cluster_call();
   void trace(const CommandSpec& spec, bool is_denied);
 
   SessionHub& hub_;
@@ -83,13 +87,16 @@ class CommandRunner {
   std::unique_ptr<ScriptSession> session_;
   const CommandSpec* pending_ = nullptr;  // the command that runs on the session
   std::shared_ptr<bool> alive_;           // jobs of the next turn hold weak references
+  bool is_cluster_call_due_ = false;      // `pending_` has yet to start
+  bool is_yielding_ = false;
   size_t reply_bytes_ = 0;
   size_t trace_bytes_ = 0;
   size_t published_bytes_ = 0;
 
   ScriptRunner* lua_ = nullptr;  // set while a script runs
   std::vector<TracedCommand> trace_;
-  uint64_t began_ms_ = 0;  // these three are monotonic times
+  uint64_t began_ms_ = 0;    // these four are monotonic times
+  uint64_t blocked_ms_ = 0;  // 0 unless it waits for a key
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
   bool has_visible_writes_ = false;

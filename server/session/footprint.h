@@ -1,8 +1,11 @@
 #pragma once
 
+#include <boost/container/flat_map.hpp>
+#include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <span>
 #include <string_view>
+#include <utility>
 
 #include "protocol/command/introspection.h"
 #include "server/routing/key_layout.h"
@@ -11,24 +14,26 @@ namespace kindred {
 
 /// Describes where the keys of one or more commands lie.
 struct Footprint {
-  KeyRef first;     // views the command's argument
+  /// A key of the partition that is named most often. It views the command's argument.
+  KeyRef home;
   size_t keys = 0;  // a key counts each time that it is named
-  bool spans_partitions = false;
-  bool spans_slot_ranges = false;  // if not, the partitions differ only by their keyspaces' N
+  size_t home_keys = 0;
+  boost::container::small_flat_map<uint16_t, size_t, 4> partitions;  // with their numbers of keys
 
-  bool is_one_partition() const { return keys != 0 && !spans_partitions; }
+  bool is_one_partition() const { return partitions.size() == 1; }
+  bool spans_partitions() const { return partitions.size() > 1; }
 
   void add(const KeyLayout& layout, uint8_t database, std::string_view name) {
-    if (spans_slot_ranges) {
-      return;
-    }
     const KeyRef key = layout.client_key(database, name);
-    if (keys++ == 0) {
-      first = key;
-    } else if (key.partition != first.partition) {
-      spans_partitions = true;
-      spans_slot_ranges = layout.partitions().first_layer(key.partition) !=
-                          layout.partitions().first_layer(first.partition);
+    ++keys;
+    // A keyspace with its own N may have a single replica, which should not hold the decision.
+    const auto rank = [&](const KeyRef& of, size_t count) {
+      return std::pair(of.partition < layout.partitions().slot_partitions(), count);
+    };
+    if (const size_t count = ++partitions[key.partition];
+        keys == 1 || rank(key, count) > rank(home, home_keys)) {
+      home = keys == 1 || key.partition != home.partition ? key : home;
+      home_keys = count;
     }
   }
   void add(const KeyLayout& layout, uint8_t database, const CommandSpec& spec,

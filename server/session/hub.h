@@ -161,6 +161,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
   const Users& users() const { return *users_; }
   std::shared_ptr<const Users> shared_users() const { return users_; }
+  TogetherAdvisor& advisor() { return counters_.advisor; }
   AccessLog& access_log() { return *access_log_; }
   void note_held(Session& session, uint64_t delay_ms);
   void note_watched(Session& session) { watched_.push_back(session.id()); }

@@ -3,21 +3,26 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/session/command_traits.h"
 #include "server/session/hub.h"
 
 namespace kindred {
 
 namespace {
 
-/// A read command outside scripts and transactions that meets more data runs key by key instead,
-/// because a procedure's reply has to fit into one message.
+/// A bare MGET or single-key read that meets more data is repeated as quorum reads, which keeps
+/// large replies away from the leader.
 constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
 
 }  // namespace
 
 KeyAccess::KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result)
-    : hub_(hub), request_(request), result_(result), now_ms_(hub.service().cluster_now_ms()) {}
+    : hub_(hub),
+      request_(request),
+      result_(result),
+      now_ms_(hub.service().cluster_now_ms()),
+      has_overlay_(request.needs_overlay) {}
 
 void KeyAccess::attach(ProcedureKeys& keys) {
   keys_ = &keys;
@@ -34,7 +39,11 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
     return std::nullopt;
   };
   if (keys_ == nullptr) {
-    return stop(kNotAtomic);
+    return stop(kNeedsLeader);
+  }
+  if (result_.status == kDone && !request_.is_ordered &&
+      !declared_partitions_.contains(key.partition)) {
+    result_.status = kResend;  // an earlier command on that partition may still be in flight
   }
   KeyRef full = key;
   if (const KeyLayout& layout = hub_.layout(); key.is_routed || !layout.is_plain()) {
@@ -48,18 +57,12 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
     full_key_ = layout.full_key(id, key.key);
     full = make_key(full_key_, layout.partitions());
   }
-  if (result_.status != kDone) {
-    return std::nullopt;
-  }
-  const ProcedureKeys::Access access = keys_->open(full);
-  if (access == ProcedureKeys::Access::kOutside) {
-    return stop(kNotAtomic);
-  }
-  return access == ProcedureKeys::Access::kOpen ? std::optional(full) : std::nullopt;
+  return result_.status == kDone && keys_->open(full) ? std::optional(full) : std::nullopt;
 }
 
 bool KeyAccess::declare(const KeyRef& key) {
   hashes_.push_back(key.hash + key.database);
+  declared_partitions_.insert(key.partition);
   return open(key);
 }
 
@@ -75,21 +78,22 @@ void KeyAccess::count_key(const KeyRef& key) {
     sorted_ = hashes_.size();
   }
   if (sorted_ > kKeysMax) {
-    result_.status = ProcedureResult::Status::kNotAtomic;
+    result_.refuse(kTooManyKeys);
   } else if (!std::ranges::binary_search(std::span(hashes_).first(sorted_),
                                          key.hash + key.database)) {
     result_.is_confined = false;
+    computed_prefix_.add(key.database, key.key);
     hashes_.push_back(key.hash + key.database);
   }
 }
 
 std::optional<Outcome> KeyAccess::run(const CommandSpec& spec, const Operation& operation) {
   if (operation.kind != OpKind::kRead && !is_write(operation.kind)) {
-    result_.status = ProcedureResult::Status::kNotAtomic;  // it inspects single replicas
+    result_.refuse("ERR a script cannot inspect single replicas, nothing was applied");
   }
   count_key(operation.key);
   const std::optional<KeyRef> full = open_full_key(operation.key);
-  if (!full) {
+  if (!full || (has_overlay_ && is_write(operation.kind) && !overlay_.note_write(*keys_, *full))) {
     return std::nullopt;
   }
   Operation routed = operation;
@@ -103,7 +107,7 @@ std::optional<Outcome> KeyAccess::run(const CommandSpec& spec, const Operation& 
   std::optional<Outcome> outcome = keys_->run(routed);
   note_outcome(spec, operation, *outcome);
   if (read_bytes_ > kAtomicReadBytesMax) {
-    result_.status = ProcedureResult::Status::kNotAtomic;
+    result_.refuse("ERR too large to run atomically: the values exceed 16 MB");
     outcome.reset();
   }
   return outcome;
@@ -130,7 +134,7 @@ void KeyAccess::note_outcome(const CommandSpec& spec, const Operation& operation
       changed_.insert(last_written_);
     }
   } else if (!request_.is_transaction && !request_.commands.front().script &&
-             spec.has(CommandFlag::kReadonly)) {
+             spec.has(CommandFlag::kReadonly) && is_per_key(spec)) {
     read_bytes_ += outcome.value.size();
     for (const Sibling& sibling : outcome.state.siblings) {
       read_bytes_ += sibling.value.size();

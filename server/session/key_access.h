@@ -1,13 +1,17 @@
 #pragma once
 
+#include <boost/container/flat_set.hpp>
+#include <boost/container/small_vector.hpp>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "replication/ports/procedure.h"
+#include "server/session/common_prefix.h"
 #include "server/session/notifications.h"
 #include "server/session/procedure_messages.h"
+#include "server/session/store_overlay.h"
 
 namespace kindred {
 
@@ -17,13 +21,14 @@ class SessionHub;
 /// keys, and records in the result what the client's node has to know about the operations.
 class KeyAccess {
  public:
-  /// A procedure that uses more keys does not run atomically.
-  static constexpr size_t kKeysMax = 65'536;
+  static constexpr size_t kKeysMax = size_t{1} << 20;
+  static constexpr std::string_view kTooManyKeys =
+      "ERR too large to run atomically: more than 1048576 keys, nothing was applied";
 
   /// All three arguments outlive the object.
   KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result);
 
-  /// Until this is called, every key counts as a key of another partition.
+  /// Until this is called, the first key stops the procedure with kNeedsLeader.
   void attach(ProcedureKeys& keys);
   uint64_t now_ms() const { return now_ms_; }
 
@@ -35,9 +40,16 @@ class KeyAccess {
   [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
   /// Returns nothing if open() fails.
   [[nodiscard]] std::optional<Outcome> run(const CommandSpec& spec, const Operation& operation);
+  /// Starts to maintain overlay(). Returns false if it has already missed a write.
+  [[nodiscard]] bool start_overlay() { return has_overlay_ |= last_dot_.is_zero(); }
+  /// Returns false if the procedure has to wait for its keys.
+  [[nodiscard]] bool refresh_overlay() { return keys_ == nullptr || overlay_.refresh(*keys_); }
+  const StoreOverlay& overlay() const { return overlay_; }
   /// Adds the events and the changed keys to the result.
   void finish();
 
+  /// The prefix of the keys that were used without being declared.
+  const CommonPrefix& computed_prefix() const { return computed_prefix_; }
   /// The dot of the last write, or zero.
   const Dot& last_dot() const { return last_dot_; }
   /// An estimate of the memory that the writes hold.
@@ -54,9 +66,13 @@ class KeyAccess {
   ProcedureResult& result_;
   ProcedureKeys* keys_ = nullptr;
   uint64_t now_ms_;
+  bool has_overlay_;
+  StoreOverlay overlay_;
+  boost::container::small_flat_set<uint16_t, 4> declared_partitions_;
   std::string full_key_;
   std::vector<uint64_t> hashes_;  // of the keys in use; the first `sorted_` are sorted and distinct
   size_t sorted_ = 0;
+  CommonPrefix computed_prefix_;
   Notifications notifications_;
   std::set<KeyName> changed_;
   KeyName last_written_;

@@ -30,10 +30,9 @@ class LeaderProcedure final : public Procedure {
             full_names_.emplace_front(layout.full_key(layout.id_of(key.database), key.key)),
             layout.partitions());
       }
-      if (key.partition == operation.key.partition) {
-        full_keys_.push_back(key);
-      }
+      full_keys_.push_back(key);
     });
+    hub_.scripts().set_completed(request_.id, false);  // an earlier attempt may have ended
     return true;
   }
 
@@ -55,7 +54,13 @@ class LeaderProcedure final : public Procedure {
     }
     const CommandRunner::Progress progress = runner_->resume();
     if (progress == CommandRunner::Progress::kEnded) {
+      if (keys.is_contended()) {
+        report_contention();
+      }
       return finish(outcome);
+    }
+    if (progress == CommandRunner::Progress::kLacksRunner) {
+      return Status::kRetry;
     }
     runner_->request_verdict();
     return progress == CommandRunner::Progress::kSuspended ? Status::kSuspended
@@ -105,6 +110,13 @@ class LeaderProcedure final : public Procedure {
       runner_->result().status = Result::kWatchFailed;
     }
     return are_keys_open_;
+  }
+
+  void report_contention() {
+    CommonPrefix prefix = runner_->keys().computed_prefix();
+    for_each_declared([&](const KeyRef& key) { prefix.add(key.database, key.key); });
+    hub_.advisor().record(prefix, hub_.layout().id_of(prefix.database()), hub_.cluster()->keyspaces,
+                          hub_.service().mono_ms());
   }
 
   Status finish(Outcome* outcome) {

@@ -7,6 +7,7 @@
 #include "replication/types/elements.h"
 #include "server/session/hub.h"
 #include "server/session/leader_procedure.h"
+#include "server/session/store_overlay.h"
 
 namespace kindred {
 
@@ -34,22 +35,16 @@ std::shared_ptr<ClusterDocument> make_cluster() {
   return cluster;
 }
 
-/// Position in the order in which scans go.
-uint64_t cursor_of(uint16_t slot, uint64_t hash) {
-  return uint64_t{slot} << ScanRequest::kHashBits | hash >> (64 - ScanRequest::kHashBits);
-}
-
 }  // namespace
 
 /// The private keys of a procedure.
 class OkService::Snapshot final : public ProcedureKeys {
  public:
-  Snapshot(OkService& service, uint16_t partition)
-      : service_(service), partition_(partition), now_ms_(service.now_ms_) {}
+  explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}
 
-  Access open(const KeyRef& key) override {
-    return key.partition == partition_ ? Access::kOpen : Access::kOutside;
-  }
+  bool open(const KeyRef&) override { return true; }
+  bool precompute(const Operation&) override { return true; }
+  bool is_contended() const override { return false; }
   Outcome run(const Operation& operation) override {
     Outcome outcome = at(operation.key).run(operation, service_.context());
     service_.last_stamp_ = std::max(service_.last_stamp_, outcome.dot.stamp);
@@ -75,7 +70,6 @@ class OkService::Snapshot final : public ProcedureKeys {
 
  private:
   OkService& service_;
-  uint16_t partition_;
   uint64_t now_ms_;
   std::unordered_map<std::string, Record> records_;
 };
@@ -98,30 +92,27 @@ void OkService::set_address(std::string host, uint16_t port) {
 }
 
 void OkService::submit(ClientToken token, const Operation& operation) {
-  auto& queue = queues_[operation.key.partition];
-  if (queue.empty() && operation.modification != Modification::kProcedure) {
+  if (queue_.empty() && operation.modification != Modification::kProcedure) {
     return client_.operation_done(token, carry_out(operation));
   }
-  Queued& queued = *queue.emplace_back(std::make_unique<Queued>());
+  Queued& queued = *queue_.emplace_back(std::make_unique<Queued>());
   queued.token = token;
   queued.name = operation.key.key;
   queued.operation = operation;
   queued.operation.key.key = queued.name;
   queued.operation.value.own();
-  if (queue.size() == 1) {
-    run_queue(operation.key.partition);
+  if (queue_.size() == 1) {
+    run_queue();
   }
 }
 
-void OkService::run_queue(uint16_t partition) {
-  auto& queue = queues_[partition];
-  for (bool has_more = !queue.empty(); has_more;) {
-    Queued& next = *queue.front();
+void OkService::run_queue() {
+  for (bool has_more = !queue_.empty(); has_more;) {
+    Queued& next = *queue_.front();
     if (next.operation.modification == Modification::kProcedure && !next.keys) {
-      next.keys.emplace(*this, partition);
-      next.procedure = make_leader_procedure(hub_, next.operation, [this, partition] {
-        hub_.run_next_turn([this, partition] { run_queue(partition); });
-      });
+      next.keys.emplace(*this);
+      next.procedure = make_leader_procedure(
+          hub_, next.operation, [this] { hub_.run_next_turn([this] { run_queue(); }); });
     }
     Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : carry_out(next.operation);
     if (next.procedure != nullptr) {
@@ -129,13 +120,18 @@ void OkService::run_queue(uint16_t partition) {
       if (status == Procedure::Status::kSuspended) {
         return;
       }
+      if (status == Procedure::Status::kRetry) {
+        next.procedure.reset();
+        next.keys.reset();
+        return hub_.run_next_turn([this] { run_queue(); });
+      }
       if (status == Procedure::Status::kCommit) {
         next.keys->commit();
       }
     }
     const ClientToken token = next.token;
-    queue.pop_front();
-    has_more = !queue.empty();
+    queue_.pop_front();
+    has_more = !queue_.empty();
     client_.operation_done(token, std::move(outcome));
   }
 }
@@ -150,7 +146,7 @@ StagingContext OkService::context() {
 }
 
 Outcome OkService::carry_out(const Operation& operation) {
-  Snapshot keys(*this, operation.key.partition);
+  Snapshot keys(*this);
   Outcome outcome;
   if (operation.kind == OpKind::kRead || is_write(operation.kind)) {
     outcome = keys.run(operation);
@@ -182,7 +178,7 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
     const State state = record.key.full_state();
     const auto collection = collection_of(state, now_ms_);
     const Sibling* found = collection ? &*collection : winner(state, now_ms_);
-    const uint64_t cursor = cursor_of(record.slot, record.hash);
+    const uint64_t cursor = scan_position_of(record.slot, record.hash);
     if (found != nullptr && cursor >= request.cursor) {
       places.push_back({cursor, &key, found->type});
     }

@@ -104,13 +104,13 @@ class OkService final : public NodeService {
 
   StagingContext context();
   Outcome carry_out(const Operation& operation);
-  void run_queue(uint16_t partition);
+  void run_queue();
 
   SessionHub& hub_;
   ServiceClient& client_;  // the hub too
   std::unordered_map<std::string, Record> records_;
-  /// By partition: a running procedure, and the operations that wait for it.
-  std::unordered_map<uint16_t, std::list<std::unique_ptr<Queued>>> queues_;
+  /// A running procedure, and the operations that wait for it.
+  std::list<std::unique_ptr<Queued>> queue_;
   Resolve resolve_ = [](auto&&...) { return false; };
   Stamp last_stamp_ = 0;
   uint64_t now_ms_ = 1'700'000'000'000;

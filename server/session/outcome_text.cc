@@ -106,6 +106,11 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
              " elements, nothing was applied";
     case OutcomeCode::kKeyMoves:
       return "TRYAGAIN the key is being moved for a keyspace's TOGETHER, nothing was applied";
+    case OutcomeCode::kKeyInDoubt:
+      return "TRYAGAIN a key is locked by a transaction whose coordinator is unreachable, nothing "
+             "was applied";
+    case OutcomeCode::kLocksLost:
+      return "TRYAGAIN the transaction lost its locks during leader changes, nothing was applied";
     case OutcomeCode::kBusyScript:
     case OutcomeCode::kBusyFunction:
       return busy_error(outcome.code == OutcomeCode::kBusyFunction);
@@ -118,8 +123,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
 }
 
 std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
-  const bool none_applied =
-      outcome.code == OutcomeCode::kNoReplicas || outcome.code == OutcomeCode::kOverloaded;
+  const bool none_applied = outcome.code == OutcomeCode::kNoReplicas ||
+                            outcome.code == OutcomeCode::kOverloaded ||
+                            outcome.code == OutcomeCode::kKeyInDoubt;
   if (!none_applied) {
     return outcome_error(outcome, true, timeout_ms);
   }

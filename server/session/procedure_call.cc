@@ -1,10 +1,11 @@
 #include "server/session/procedure_call.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
-#include <set>
 #include "replication/ports/large_ports.h"
+#include "server/session/command_traits.h"
 #include "server/session/outcome_text.h"
 
 namespace kindred {
@@ -29,11 +30,6 @@ void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, boo
       (!scripts.is_confined(*command.script) && !repeats_key_as_argument(command))) {
     scripts.note_confined(*command.script, was_confined);
   }
-}
-
-/// SORT builds the names of further keys from its patterns.
-bool computes_keys(const CommandSpec& spec) {
-  return spec.id == CommandId::kSort || spec.id == CommandId::kSortRo;
 }
 
 bool only_reads(const ProcedureCommand& command) {
@@ -71,14 +67,12 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
     : session_(session),
       hub_(session.hub()),
       input_(std::move(input)),
-      partition_(footprint.first.partition),
-      spans_partitions_(footprint.spans_partitions ||
-                        !fits_procedure(footprint, input_->queue.queued_bytes())),
-      is_exclusive_(is_exclusive || !footprint.is_one_partition() ||
+      footprint_(footprint),
+      is_exclusive_(is_exclusive || footprint.keys == 0 ||
                     input_->queue.queued_bytes() >= kLargeValueBytes),
       write_order_(session.next_write_order()) {
   if (footprint.keys != 0) {
-    key_ = {footprint.first.database, std::string(footprint.first.key)};
+    key_ = {footprint.home.database, std::string(footprint.home.key)};
   }
 }
 
@@ -87,29 +81,45 @@ bool ProcedureCall::is_confined() const {
     return false;  // the transaction may publish
   }
   return std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
-    const CommandId id = command.spec->id;
-    return command.script
-               ? hub_.scripts().is_confined(*command.script)
-               : !computes_keys(*command.spec) && id != CommandId::kMove && id != CommandId::kCopy;
+    return command.script ? hub_.scripts().is_confined(*command.script)
+                          : !computes_keys(*command.spec);
   });
 }
 
 void ProcedureCall::start(Call& call) {
   ProcedureRequest& request = input_->request;
-  stamp_request(call, &request);
-  if (std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {
-        return command.script || computes_keys(*command.spec);
-      })) {
-    request.user_rules = hub_.scripts().rules_of(session_.shared_user());
-    request.seed = static_cast<uint32_t>(hub_.random());
-    hub_.scripts().add_caller(*this);
+  if (!fits_procedure(footprint_, input_->queue.queued_bytes())) {
+    return fail(call, footprint_.keys > KeyAccess::kKeysMax
+                          ? KeyAccess::kTooManyKeys
+                          : "ERR too large to run atomically: the arguments exceed the size of a "
+                            "log entry, nothing was applied");
   }
+  stamp_request(call, &request);
+  const bool has_computed_keys =
+      std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {
+        return command.script || computes_keys(*command.spec);
+      });
   const size_t bytes =
       std::min<size_t>(sizeof(*this) + sizeof(Input) + input_->queue.queued_bytes(), UINT32_MAX);
-  call.slot().procedure = {static_cast<uint32_t>(bytes), partition_, is_confined()};
-  request.predecessor = session_.order().add(call.slot().procedure, request.id);
-  if (spans_partitions_) {
-    continue_as_first(call, &ProcedureCall::fall_back);
+  // The coordinator starts a successor even if the prepare phase fails, so that successor would
+  // pass a fallback.
+  call.slot().procedure = {.id = request.id,
+                           .bytes = static_cast<uint32_t>(bytes),
+                           .home = footprint_.home.partition,
+                           .spans_partitions = footprint_.spans_partitions(),
+                           .ends_chain = (footprint_.spans_partitions() || has_computed_keys) &&
+                                         works_without_majority(),
+                           .is_confined = is_confined()};
+  const PipelineOrder::Entry& entry = call.slot().procedure;
+  request.predecessor = session_.order().add(entry, footprint_);
+  if (has_computed_keys) {
+    request.user_rules = hub_.scripts().rules_of(session_.shared_user());
+    request.seed = static_cast<uint32_t>(hub_.random());
+    request.is_ordered = session_.has_only_procedures(entry.home);
+    hub_.scripts().add_caller(*this);
+  }
+  if (has_computed_keys && entry.spans_partitions && !entry.is_confined && !request.is_ordered) {
+    continue_as_first(call, &ProcedureCall::resend);  // the leader would probably roll it back
   } else if (key_) {
     send(call);
   } else {
@@ -137,8 +147,15 @@ void ProcedureCall::submit(Call& call) {
   Operation operation = procedure_operation(hub_.layout().client_key(key_->database, key_->name),
                                             std::move(*encoded_));
   operation.quorum = input_->quorum;
+  prepare(&operation);
   call.slot().timeout_ms = operation.quorum.timeout_ms;
   call.ask(operation, 0, /*is_last_write=*/false);
+}
+
+void ProcedureCall::repeat(Call& call) {
+  resend_deadline_ms_ = 0;
+  input_->request.migrated.clear();  // another migration may have begun
+  resend(call);
 }
 
 /// A read of a migrating key is answered only after the key has moved (see KeyRouter).
@@ -162,7 +179,8 @@ void ProcedureCall::resend(Call& call) {
   if (resend_deadline_ms_ == 0) {
     resend_deadline_ms_ = now_ms + hub_.settings().request_timeout_ms;
   } else if (now_ms > resend_deadline_ms_) {
-    return call.error(
+    return fail(
+        call,
         "TRYAGAIN the partition's leader has another cluster configuration, nothing was applied");
   }
   stamp_request(call, &request);
@@ -172,12 +190,10 @@ void ProcedureCall::resend(Call& call) {
 }
 
 void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) {
-  if (part == kMigrationPart) {
-    if (!call.failed(outcome)) {
-      continue_as_first(call, &ProcedureCall::resend);
-    }
-  } else if (outcome.code != OutcomeCode::kOk) {
+  if (outcome.code != OutcomeCode::kOk) {
     take_failure(call, outcome);
+  } else if (part == kMigrationPart) {
+    continue_as_first(call, &ProcedureCall::resend);
   } else if (ProcedureResult result;
              accept_result(call, input_->request, write_order_, outcome, &result)) {
     take_result(call, result);
@@ -188,22 +204,43 @@ void ProcedureCall::number_done(Call& call, uint64_t) {
   (this->*next_)(call);
 }
 
-/// Without a leader, a single command remains as available as its operations on single keys are.
-bool ProcedureCall::may_fall_back(OutcomeCode code) const {
+bool ProcedureCall::is_bare_per_key() const {
   const ProcedureRequest& request = input_->request;
-  if (!request.watched.empty() || request.commands.empty()) {
+  return !request.is_transaction && is_per_key(*request.commands.front().spec);
+}
+
+/// Whether the commands may run key by key if a partition has no majority.
+bool ProcedureCall::works_without_majority() const {
+  const ProcedureRequest& request = input_->request;
+  if (!request.is_transaction) {
+    const ProcedureCommand& command = request.commands.front();
+    return is_bare_per_key() || is_pure_read(*command.spec, command.args);
+  }
+  return request.watched.empty() && hub_.settings().sloppy_quorum &&
+         input_->quorum.as_configured() &&
+         std::ranges::all_of(request.commands, [](const ProcedureCommand& command) {
+           return is_mergeable_write(*command.spec, command.args) ||
+                  is_pure_read(*command.spec, command.args);
+         });
+}
+
+bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
+  const ProcedureRequest& request = input_->request;
+  if (outcome.code == OutcomeCode::kRecordTooLarge) {
+    return is_bare_per_key() && session_.in_flight() == 1;  // later commands may have run
+  }
+  if (!works_without_majority()) {
     return false;
   }
-  const ProcedureCommand& first = request.commands.front();
-  if (code == OutcomeCode::kRecordTooLarge) {
-    // The leader may have let later commands run.
-    return (request.is_transaction || !first.script) && session_.in_flight() == 1;
+  if (!request.is_transaction &&
+      is_pure_read(*request.commands.front().spec, request.commands.front().args)) {
+    return outcome.code != OutcomeCode::kOverloaded;
   }
-  if (request.commands.size() > 1 || first.script) {
-    return false;
-  }
-  return code == OutcomeCode::kNoReplicas ||
-         (only_reads(first) && code != OutcomeCode::kOverloaded);
+  // A W above the majority can be missed although the partition has a majority.
+  const bool has_majority =
+      outcome.needed <= hub_.settings().write_quorum && outcome.seen > hub_.cluster()->replicas / 2;
+  return outcome.code == OutcomeCode::kKeyInDoubt ||
+         (outcome.code == OutcomeCode::kNoReplicas && !(request.is_transaction && has_majority));
 }
 
 void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
@@ -211,37 +248,68 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
       outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
   if (is_busy && input_->request.predecessor != 0) {
     continue_as_first(call, &ProcedureCall::resend);  // the script may be this client's own
-  } else if (!is_busy && may_fall_back(outcome.code)) {
+  } else if ((outcome.code == OutcomeCode::kLocksLost ||
+              outcome.code == OutcomeCode::kNoQuorumWrite) &&
+             resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome)) {
+    continue_as_first(call, &ProcedureCall::resend);  // the read may succeed at the next leader
+  } else if (!is_busy && may_fall_back(outcome)) {
+    hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
     continue_as_first(call, &ProcedureCall::fall_back);
   } else {
     const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
-    call.error(outcome_error(
-        outcome, writes, std::max(input_->quorum.timeout_ms, hub_.settings().request_timeout_ms)));
+    fail(call,
+         outcome_error(outcome, writes,
+                       std::max(input_->quorum.timeout_ms, hub_.settings().request_timeout_ms)));
+  }
+}
+
+/// A procedure may run several times, so only its final result is counted.
+void ProcedureCall::count(const ProcedureResult& result) {
+  SessionStats& stats = hub_.stats();
+  if (result.uses_whole_store && !std::exchange(input_->is_whole_store_counted, true)) {
+    ++stats.whole_store_not_isolated;
+  }
+  for (const CallCount& calls : result.calls) {
+    stats.commands_processed += calls.count;
+    stats.of(calls.command).calls += calls.count;
+    if (!calls.error_prefix.empty()) {
+      stats.of(calls.command).failed += calls.count;
+      stats.count_error(calls.error_prefix, calls.count);
+    }
   }
 }
 
 void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
   using enum ProcedureResult::Status;
   for (const ProcedureCommand& command : input_->request.commands) {
-    if (command.script && (result.status == kDone || result.status == kNotAtomic)) {
+    if (command.script && (result.status == kDone || result.status == kFlushes)) {
       profile_script(hub_.scripts(), command, result.is_confined && result.status == kDone);
     }
   }
   switch (result.status) {
     case kDone:
+      count(result);
       return finish(call, std::move(result.commands));
     case kWatchFailed:
       return call.reply().null_array();
-    case kAborted:
-      return forward_reply(call, result.commands.back());
+    case kAborted: {
+      count(result);
+      const std::string_view reply = result.commands.back().reply.bytes();
+      return fail(call, reply.substr(1, reply.size() - 3));
+    }
     case kResend:
     case kKeysMigrate:
+      if (result.uses_whole_store && !std::exchange(input_->request.needs_overlay, true)) {
+        resend_deadline_ms_ = 0;  // the script may have run for long, and this cause cannot recur
+      }
       migrating_ = std::move(result.keys);
       return continue_as_first(call, &ProcedureCall::resend);
-    case kNotAtomic:
-      if (key_ || result.keys.empty()) {
-        return continue_as_first(call, &ProcedureCall::fall_back);
-      }
+    case kRefused:
+      return is_bare_per_key() ? continue_as_first(call, &ProcedureCall::fall_back)
+                               : fail(call, result.error);
+    case kFlushes:
+      return continue_as_first(call, &ProcedureCall::fall_back);
+    case kNeedsLeader:
       key_ = std::move(result.keys.front());
       return send(call);
   }
@@ -264,10 +332,8 @@ void ProcedureCall::finish(Call& call, std::vector<CommandResult> results) {
 void ProcedureCall::fall_back(Call& call) {
   const ProcedureCommand& command = input_->request.commands.front();
   if (command.script) {
-    ++hub_.stats().scripts_not_isolated;
     return run_locally(call, /*is_atomic=*/false);
   }
-  ++hub_.stats().commands_not_isolated;
   call.slot().replaced_task = std::move(call.slot().task);
   Call direct(session_, call.sequence(), command.args, nullptr);
   command.spec->run(direct);
@@ -283,7 +349,11 @@ void ProcedureCall::run_locally(Call& call, bool is_atomic) {
 
 void ProcedureCall::resume_locally(Call& call) {
   local_->take_verdict(abort_reason(local_->running_ms()));
-  if (local_->resume() != CommandRunner::Progress::kEnded) {
+  const CommandRunner::Progress progress = local_->resume();
+  if (progress == CommandRunner::Progress::kLacksRunner) {
+    return call.wait_turn();  // it holds no locks here
+  }
+  if (progress != CommandRunner::Progress::kEnded) {
     return;
   }
   if (Session* const used = local_->session();

@@ -16,7 +16,8 @@ void run_as_procedure(Call& call);
 [[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
 
 /// The client's side of a procedure. It sends the request to the leader, sends it again if the
-/// leader asks for that, and falls back to a non-atomic run. EXEC overrides how it ends.
+/// leader asks for that, and runs the commands one by one in the few cases that allow it. EXEC
+/// overrides how it ends.
 class ProcedureCall : public ReplayTask, private ScriptCaller {
  public:
   /// It is shared with the thread that encodes a large request.
@@ -24,21 +25,27 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
     Transaction queue;  // owns the arguments
     ProcedureRequest request;
     QuorumSpec quorum;
+    bool is_whole_store_counted = false;
   };
 
   /// With `is_exclusive`, the connection starts nothing else until this call ends.
   ProcedureCall(Session& session, std::shared_ptr<Input> input, const Footprint& footprint,
                 bool is_exclusive);
 
-  void start(Call& call) final;
+  void start(Call& call) override;
   bool holds_arguments() const final { return is_exclusive_; }
-  void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
   void number_done(Call& call, uint64_t number) final;
 
  protected:
   Input& input() { return *input_; }
+  /// May change the operation each time before it is submitted.
+  virtual void prepare(Operation* /*operation*/) const {}
+  /// Runs the request again after an attempt that changed nothing. The call must be exclusive.
+  void repeat(Call& call);
   /// Replies, given one result for each command of the request.
   virtual void finish(Call& call, std::vector<CommandResult> results);
+  virtual void fail(Call& call, std::string_view error) { call.error(error); }
   /// Runs the commands non-atomically. All earlier commands of the connection have been answered.
   virtual void fall_back(Call& call);
   /// Runs the request at this node. An atomic run ends at the first key, which names the leader.
@@ -51,7 +58,10 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   std::string_view abort_reason(uint64_t running_ms) override;
 
   bool is_confined() const;
-  bool may_fall_back(OutcomeCode code) const;
+  bool works_without_majority() const;
+  bool is_bare_per_key() const;
+  bool may_fall_back(const Outcome& outcome) const;
+  void count(const ProcedureResult& result);
   void send(Call& call);
   void submit(Call& call);
   void resend(Call& call);
@@ -63,9 +73,8 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   Session& session_;
   SessionHub& hub_;
   std::shared_ptr<Input> input_;
-  std::optional<KeyName> key_;  // determines the partition
-  uint16_t partition_;
-  bool spans_partitions_;
+  std::optional<KeyName> key_;  // determines the home partition
+  Footprint footprint_;         // its key is valid only during construction
   bool is_exclusive_;
   uint64_t write_order_;
   Continuation next_ = nullptr;  // number_done() calls it

@@ -14,7 +14,8 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   request->layout_digest = hub.layout().digest();
   request->wanted_changes = hub.wanted_changes();
   request->is_first = call.session().is_first(call.sequence());
-  request->traces = call.session().is_observed();
+  request->is_ordered = request->is_first;
+  request->traces |= call.session().is_observed();
 }
 
 Operation procedure_operation(const KeyRef& key, Value encoded) {

@@ -3,6 +3,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/record/bytes.h"
 #include "replication/keyspace/full_key.h"
+#include "server/session/command_traits.h"
 #include "server/session/transaction.h"
 
 namespace kindred {
@@ -71,7 +72,7 @@ ProcedureCommand read_procedure_command(ByteReader& reader, std::span<std::strin
   }
   ProcedureCommand command{find_runnable(args), args, read_database_number(reader),
                            reader.boolean() ? RespVersion::kResp3 : RespVersion::kResp2};
-  if (command.spec == nullptr || !is_on_keys(*command.spec) ||
+  if (command.spec == nullptr || !(is_on_keys(*command.spec) || reads_whole_store(*command.spec)) ||
       command.spec->id == CommandId::kWatch) {
     reader.fail();
   } else if (is_script_call(*command.spec)) {
@@ -112,6 +113,25 @@ std::vector<TracedCommand> read_trace(ByteReader& reader) {
     }
   }
   return trace;
+}
+
+void write_call_counts(ByteWriter& writer, const std::vector<CallCount>& calls) {
+  writer.varint(calls.size());
+  for (const CallCount& call : calls) {
+    writer.varint(static_cast<uint64_t>(call.command));
+    writer.varint(call.count);
+    writer.sized(call.error_prefix);
+  }
+}
+
+void read_call_counts(ByteReader& reader, std::vector<CallCount>* calls) {
+  for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
+    const uint64_t id = reader.varint();
+    if (id >= static_cast<uint64_t>(CommandId::kCount)) {
+      return reader.fail();
+    }
+    calls->push_back({static_cast<CommandId>(id), reader.varint(), std::string(reader.sized())});
+  }
 }
 
 void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
@@ -158,6 +178,8 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   writer.u32(request.wanted_changes);
   writer.u32(request.seed);
   writer.boolean(request.is_first);
+  writer.boolean(request.is_ordered);
+  writer.boolean(request.needs_overlay);
   writer.boolean(request.is_transaction);
   writer.boolean(request.traces);
   writer.sized(request.user_rules);
@@ -185,6 +207,8 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
   request->wanted_changes = reader.u32();
   request->seed = reader.u32();
   request->is_first = reader.boolean();
+  request->is_ordered = reader.boolean();
+  request->needs_overlay = reader.boolean();
   request->is_transaction = reader.boolean();
   request->traces = reader.boolean();
   request->user_rules = reader.sized();
@@ -209,6 +233,9 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   writer.varint(result.misses);
   writer.boolean(result.is_confined);
   writer.boolean(result.is_trace_complete);
+  writer.boolean(result.uses_whole_store);
+  writer.sized(result.error);
+  write_call_counts(writer, result.calls);
   write_key_names(writer, result.keys);
   writer.varint(result.events.size());
   for (const KeyEvent& event : result.events) {
@@ -241,6 +268,9 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   result->misses = reader.varint();
   result->is_confined = reader.boolean();
   result->is_trace_complete = reader.boolean();
+  result->uses_whole_store = reader.boolean();
+  result->error = reader.sized();
+  read_call_counts(reader, &result->calls);
   read_key_names(reader, &result->keys);
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     result->events.push_back({read_database_number(reader), std::string(reader.sized()),
@@ -253,7 +283,7 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
       reader.fail();
     }
   }
-  return reader.complete() && result->status <= ProcedureResult::Status::kNotAtomic &&
+  return reader.complete() && result->status <= ProcedureResult::Status::kFlushes &&
          (result->status != ProcedureResult::Status::kAborted || !result->commands.empty());
 }
 

@@ -41,6 +41,10 @@ struct ProcedureRequest {
   uint32_t wanted_changes = 0;  // see kWantChangedKeys
   uint32_t seed = 0;            // for math.random
   bool is_first = false;        // all earlier commands of the connection have been answered
+  /// The unanswered ones are all its predecessors, so it may use partitions that it did not
+  /// declare.
+  bool is_ordered = false;
+  bool needs_overlay = false;  // it may call SCAN or DBSIZE after a write; see StoreOverlay
   bool is_transaction = false;
   bool traces = false;     // MONITOR or CLIENT TRACKING needs the commands that scripts call
   std::string user_rules;  // empty if commands need no ACL check
@@ -70,6 +74,13 @@ struct CommandResult {
   std::vector<DetachedBulk> bulks = {};
 };
 
+/// How often scripts called a command with the same result, for INFO commandstats and errorstats.
+struct CallCount {
+  CommandId command{};
+  uint64_t count = 0;
+  std::string error_prefix;  // empty for the calls that succeeded
+};
+
 struct ProcedureResult {
   /// With any status except kDone, nothing was applied.
   enum class Status : uint8_t {
@@ -78,7 +89,9 @@ struct ProcedureResult {
     kAborted,  // the last reply is the error
     kResend,   // send it again with its scripts' texts, once it is the connection's first command
     kKeysMigrate,  // the same, after `keys` have been migrated
-    kNotAtomic,    // it is too large, or it needs other partitions; `keys` may name such a key
+    kRefused,      // it cannot run atomically; see `error`
+    kFlushes,      // a script calls FLUSHDB or a similar command, which cannot be rolled back
+    kNeedsLeader,  // a run at the client's node has reached `keys`; this status is never sent
   };
 
   Status status = Status::kDone;
@@ -91,6 +104,17 @@ struct ProcedureResult {
   uint64_t misses = 0;
   bool is_confined = true;  // it used only declared keys, and published nothing
   bool is_trace_complete = true;
+  bool uses_whole_store = false;
+  std::string error;
+  std::vector<CallCount> calls;
+
+  /// Has no effect if the procedure has already been stopped.
+  void refuse(std::string_view reason) {
+    if (status == Status::kDone) {
+      status = Status::kRefused;
+      error = reason;
+    }
+  }
 };
 
 /// Long script texts are included only `with_texts`.

@@ -33,10 +33,19 @@ bool ScriptSession::end() {
   bulks_.clear();
   is_awaited_ = false;
   if (!session_.slots_.empty()) {
-    session_.slots_.pop();
+    pop_slot();
   }
   session_.writer_.buffer().reset(size_t{16} << 10);
   return session_.asked_ == 0;
+}
+
+void ScriptSession::pop_slot() {
+  if (slot().procedure.bytes != 0) {
+    session_.order_.remove(slot().procedure);
+    slot().task.reset();
+    slot().replaced_task.reset();
+  }
+  session_.slots_.pop();
 }
 
 void ScriptSession::select(uint8_t database, bool is_of_lua) {
@@ -89,7 +98,7 @@ bool ScriptSession::poll() {
   is_awaited_ = session_.slots_.empty() || !slot().ready;
   if (!is_awaited_) {
     session_.keep_last_written_key();
-    session_.slots_.pop();
+    pop_slot();
   }
   return !is_awaited_;
 }

@@ -55,6 +55,7 @@ class ScriptSession {
   std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
 
   // The wrapped session calls these.
+  const KeyAccess& keys() const { return *setup_.keys; }
   void execute(const Operation& operation, uint32_t part);
   [[nodiscard]] bool detach_bulk(std::string_view bytes);
   void note_replied() const;
@@ -67,6 +68,7 @@ class ScriptSession {
   };
 
   ReplySlot& slot() { return session_.slots_.at(session_.slots_.head()); }
+  void pop_slot();
   void deliver(uint32_t part, Outcome& outcome);
 
   Session& session_;

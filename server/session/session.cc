@@ -364,7 +364,8 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
 /// False: something in flight is in the way, nothing was done.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
-  if (!has_room_for_answer(spec, args)) {
+  if (!has_room_for_answer(spec, args) ||
+      (hub_.settings().strict_pipeline_order && !slots_.empty())) {
     return false;
   }
   if (handler == spec.run &&
@@ -469,6 +470,11 @@ void Session::answered(const TokenParts& token, Tell tell) {
 }
 
 void Session::operation_done(const TokenParts& token, Outcome& outcome) {
+  if (!outcome.strict && !watches_.empty()) [[unlikely]] {
+    // The client may have read an older value than WATCH saw. A wrong fingerprint makes EXEC fail.
+    const WatchedKey first = watches_.take().front();
+    watches_.add(hub_.layout().client_key(first.database, first.name), first.witness + 1);
+  }
   if (last_write_ == token && !outcome.dot.is_zero()) {
     last_written_dot_ = outcome.dot;
   }

@@ -30,6 +30,7 @@ namespace kindred {
 class Call;
 class ScriptSession;
 class SessionHub;
+class StoreOverlay;
 class Users;
 struct Footprint;
 struct RingFigures;
@@ -160,6 +161,8 @@ class Session final : private LargeBulkSender {
   bool is_of_lua() const { return is_of_lua_; }
   /// Whether its commands are part of an atomic procedure.
   bool is_in_procedure() const { return is_in_procedure_; }
+  /// The uncommitted changes that SCAN and DBSIZE have to show. It is null outside a procedure.
+  const StoreOverlay* store_overlay() const;
   Watches& watches() { return watches_; }
   /// The client is gone.
   bool is_closed() const { return closed_; }
@@ -204,6 +207,8 @@ class Session final : private LargeBulkSender {
   }
 
   bool is_first(uint32_t sequence) const { return sequence == slots_.head(); }
+  /// Whether all unanswered commands are procedures, and have this home partition if one is given.
+  bool has_only_procedures(std::optional<uint16_t> home) const;
   PipelineOrder& order() { return order_; }
   /// Calls number_done() on the command's task in the next turn.
   void wake_task(uint32_t sequence);
@@ -300,9 +305,7 @@ class Session final : private LargeBulkSender {
   void forget_places();
   bool run_transaction();
   void end_transaction();
-  void hold_wakes(const CommandSpec& spec, std::span<const std::string_view> args);
-  void release_wakes();
-  void say_hold(AwaitPart part, const std::string& full_key, uint64_t turn);
+  void start_segment();
   bool must_finish();
   void drop_output();
   bool parse_batch();

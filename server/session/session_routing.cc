@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "server/lua/script_bugs.h"
+#include "server/session/command_traits.h"
 #include "server/session/footprint.h"
 #include "server/session/hub.h"
 #include "server/session/monitor.h"
@@ -12,9 +13,9 @@ namespace kindred {
 namespace {
 
 /// Whether a command outside a transaction may be sent as a procedure.
-bool suits_procedure(const CommandSpec& spec) {
+bool suits_procedure(const CommandSpec& spec, std::span<const std::string_view> args) {
   return (spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kReadonly)) &&
-         !spec.has(CommandFlag::kBlocking) && !is_on_versions(spec);
+         !may_block(spec, args) && !is_on_versions(spec);
 }
 
 }  // namespace
@@ -23,13 +24,24 @@ bool Session::is_observed() const {
   return tracker_ != nullptr || hub_.is_monitored();
 }
 
+bool Session::has_only_procedures(std::optional<uint16_t> home) const {
+  for (uint32_t i = slots_.size(); i-- > 0;) {
+    const ReplySlot& slot = slots_.at(slots_.head() + i);
+    if (!slot.ready && (slot.procedure.bytes == 0 || (home && slot.procedure.home != *home))) {
+      return false;
+    }
+  }
+  return true;
+}
+
 /// Whether a procedure may start although earlier commands are in flight.
 bool Session::may_pipeline(const Footprint& footprint) const {
   const ReplySlot& head = slots_.at(slots_.head());
   const bool follows_barrier =
       head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
-  return footprint.is_one_partition() && order_.admits(footprint.first.partition) &&
-         !follows_barrier && !has_stale_routes_ && !hub_.router().is_regrouping();
+  return footprint.keys != 0 && order_.admits(footprint) && !follows_barrier &&
+         !has_stale_routes_ && !hub_.router().is_regrouping() &&
+         (footprint.is_one_partition() || has_only_procedures(std::nullopt));
 }
 
 /// Monitors and client caches rely on seeing the commands of scripts and transactions in order.
@@ -62,18 +74,27 @@ CommandHandler Session::route(const CommandSpec& spec, std::span<const std::stri
   if (is_on_keys(spec)) {
     footprint.add(hub_.layout(), database_, spec, args);
   }
-  const bool is_chained = footprint.is_one_partition() &&
-                          order_.has_chain(footprint.first.partition) &&
-                          !KINDRED_SCRIPT_BUG(command_passes_procedure);
+  const bool is_chained = !KINDRED_SCRIPT_BUG(command_passes_procedure) &&
+                          std::ranges::any_of(footprint.partitions, [&](const auto& used) {
+                            return order_.has_chain(used.first);
+                          });
   const bool has_stages =
-      footprint.keys > 1 || (spec.waits_for_all && spec.has(CommandFlag::kWrite));
-  if (footprint.is_one_partition() && (has_stages || is_chained) && suits_procedure(spec) &&
-      fits_procedure(footprint, Transaction::bytes_of(args))) {
+      footprint.keys > 1 || computes_keys(spec) ||
+      (spec.waits_for_all && spec.has(CommandFlag::kWrite) && !spec.keys.are_streams);
+  const bool stays_parallel =
+      is_per_key(spec) &&
+      (footprint.spans_partitions() || !fits_procedure(footprint, Transaction::bytes_of(args)));
+  if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
+      !stays_parallel) {
     return is_idle || may_pipeline(footprint) ? run_as_procedure : nullptr;
   }
   const bool may_overlap =
       order_.empty() || spec.id == CommandId::kMulti || (!is_chained && may_pipeline(footprint));
   return is_idle || (may_overlap && !spec.waits_for_all) ? spec.run : nullptr;
+}
+
+const StoreOverlay* Session::store_overlay() const {
+  return is_in_procedure_ ? &script_->keys().overlay() : nullptr;
 }
 
 void Session::wake_task(uint32_t sequence) {

@@ -4,10 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/introspection.h"
-#include "protocol/record/key.h"
-#include "protocol/resp/ascii.h"
-#include "protocol/resp/number.h"
+#include "protocol/command/command_table.h"
 #include "server/session/call.h"
 #include "server/session/hub.h"
 #include "server/session/monitor.h"
@@ -17,38 +14,8 @@
 
 namespace kindred {
 
-namespace {
-
-/// A hold begins so much before now: the node that stamps the write may have a clock that is
-/// behind.
-constexpr uint64_t kHoldClockErrorMs = 50;
-
-/// Whether it may put elements into a key that clients wait for.
-bool may_wake(const CommandSpec& spec) {
-  const auto& of = spec.categories;
-  const bool is_of_waited_type = of.has(AclCategory::kList) || of.has(AclCategory::kSortedset) ||
-                                 of.has(AclCategory::kGeo) || of.has(AclCategory::kStream) ||
-                                 of.has(AclCategory::kKeyspace);
-  return (is_of_waited_type && spec.has(CommandFlag::kDenyoom)) || runs_script(spec) ||
-         spec.id == CommandId::kRename || spec.id == CommandId::kRenamenx ||
-         spec.id == CommandId::kMove;
-}
-
-/// Where it writes: MOVE and COPY may name another database than the `selected` one.
-uint8_t database_written(const CommandSpec& spec, std::span<const std::string_view> args,
-                         uint8_t selected) {
-  std::string_view named = spec.id == CommandId::kMove ? args[2] : "";
-  for (size_t i = 3; spec.id == CommandId::kCopy && i + 1 < args.size(); ++i) {
-    named = equals_ignoring_case(args[i], "db") ? args[i + 1] : named;
-  }
-  const auto number = parse_int64(named);
-  return number && *number >= 0 && *number < kDatabases ? static_cast<uint8_t>(*number) : selected;
-}
-
-}  // namespace
-
-/// Sends the queue like a pipeline. Commands on keys overlap unless they share one. Any other waits
-/// for those before it and is waited for, as what it does may be seen beside any key. False: wait.
+/// Takes one step through the queue: it replays a result from the leader, or starts a command that
+/// has none. Commands without keys do not overlap with others. Returns false if it has to wait.
 bool Session::run_transaction() {
   if (transaction_.at_end()) {
     if (!slots_.empty()) {
@@ -59,6 +26,13 @@ bool Session::run_transaction() {
   }
   if (has_had_its_turn()) {
     return false;
+  }
+  if (transaction_.is_at_segment()) {
+    if (!slots_.empty()) {
+      return false;
+    }
+    start_segment();
+    return true;
   }
   const CommandSpec& spec = transaction_.next_spec();
   if (closed_ && !has_effect(spec) && spec.id != CommandId::kSelect) {
@@ -74,9 +48,6 @@ bool Session::run_transaction() {
   // A client that takes no replies must not leave the queue half written; see check_output_limit().
   if (transaction_.has_effects_left() ? slots_.size() >= hub_.settings().in_flight_max
                                       : !has_room()) {
-    if (slots_.empty()) {
-      release_wakes();  // all is written, and the rest waits for the client
-    }
     return false;
   }
   const std::span<const std::string_view> args = transaction_.next_args();
@@ -85,9 +56,6 @@ bool Session::run_transaction() {
     return true;
   }
   const bool has_run = transaction_.next_result().reply.size() != 0;
-  if (may_wake(spec) && !has_run) {
-    hold_wakes(spec, args);
-  }
   if (!execute(spec, args, nullptr, has_run ? ReplayTask::run_queued : spec.run)) {
     return false;
   }
@@ -97,39 +65,21 @@ bool Session::run_transaction() {
   return true;
 }
 
-/// Who waits for the command's keys is woken once the queue has run, as in Redis.
-void Session::hold_wakes(const CommandSpec& spec, std::span<const std::string_view> args) {
-  const KeyLayout& layout = hub_.layout();
-  const DatabaseId database = layout.id_of(database_written(spec, args, database_));
-  for_each_key(spec, args, [&](size_t index) {
-    const auto [hold, is_new] =
-        transaction_.holds().try_emplace(layout.full_key(database, args[index]));
-    if (is_new) {
-      hold->second = hub_.take_turn();
-      say_hold(AwaitPart::kBegin, hold->first, hold->second);
-    }
-  });
-}
-
-void Session::release_wakes() {
-  for (const auto& [full_key, turn] : std::exchange(transaction_.holds(), {})) {
-    say_hold(AwaitPart::kEnd, full_key, turn);
+/// The segment occupies a reply slot while it runs, but has no reply of its own.
+void Session::start_segment() {
+  const uint32_t sequence = push_slot(find_command("exec"));
+  slots_.at(sequence).suppressed = true;
+  slots_.at(sequence).started_us = hub_.service().mono_us();
+  ++depth_;
+  {
+    Call call(*this, sequence, {}, nullptr);
+    transaction_.take_segment_handler()(call);
   }
-}
-
-void Session::say_hold(AwaitPart part, const std::string& full_key, uint64_t turn) {
-  Await hold;
-  hold.part = part;
-  hold.type = kTypeString;
-  hold.takes = false;
-  hold.since = turn;
-  hold.seen = stamp_at_ms(hub_.service().cluster_now_ms() - kHoldClockErrorMs);
-  hold.key = make_key(full_key, hub_.layout().partitions());
-  hub_.service().await(TokenParts{id_, 0, 0}.pack(), hold);
+  --depth_;
+  flush_ready();
 }
 
 void Session::end_transaction() {
-  release_wakes();
   if (hub_.is_monitored()) {
     constexpr std::string_view kShown[] = {"exec"};
     hub_.show_to_monitors(monitor_line(hub_.now_ms(), database_, info_.peer_address, kShown));

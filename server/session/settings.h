@@ -42,6 +42,8 @@ struct SessionSettings {
   uint8_t read_quorum = 2;                // as configured
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;
+  bool sloppy_quorum = true;
+  bool strict_pipeline_order = false;
   int64_t slow_log_us = 10'000;  // from when a command is slow; negative: none is
   size_t slow_log_length_max = 128;
   uint32_t request_timeout_ms = 1000;  // as configured, for the texts of errors

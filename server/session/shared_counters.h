@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "server/session/client_memory.h"
+#include "server/session/together_advisor.h"
 
 namespace kindred {
 
@@ -16,6 +17,7 @@ struct SharedCounters {
   std::atomic<uint64_t> tracked_keys{0};    // a long one counts as several
   std::atomic<uint32_t> wanted_changes{0};  // by any node: see kWantChangedKeys
   ClientMemory client_memory;
+  TogetherAdvisor advisor;
 };
 
 }  // namespace kindred

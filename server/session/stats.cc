@@ -20,17 +20,17 @@ uint64_t LatencyHistogram::bound_of(uint64_t per_mille) const {
   return found;
 }
 
-void SessionStats::count_error(std::string_view text) {
-  ++error_replies;
+void SessionStats::count_error(std::string_view text, uint64_t count) {
+  error_replies += count;
   const std::string_view prefix = text.substr(0, text.find(' '));
   for (Error& error : errors) {
     if (error.prefix == prefix) {
-      ++error.count;
+      error.count += count;
       return;
     }
   }
   if (errors.size() < kErrorPrefixesMax) {
-    errors.push_back({std::string(prefix), 1});
+    errors.push_back({std::string(prefix), count});
   }
 }
 
@@ -55,8 +55,7 @@ void SessionStats::add(const SessionStats& other) {
   commands_processed += other.commands_processed;
   connections_received += other.connections_received;
   exec_not_isolated += other.exec_not_isolated;
-  scripts_not_isolated += other.scripts_not_isolated;
-  commands_not_isolated += other.commands_not_isolated;
+  whole_store_not_isolated += other.whole_store_not_isolated;
   evicted_clients += other.evicted_clients;
   reads += other.reads;
   writes += other.writes;

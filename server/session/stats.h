@@ -98,10 +98,9 @@ struct SessionStats {
   std::vector<Error> errors;
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
-  uint64_t exec_not_isolated = 0;      // EXECs with several commands on keys, sent like a pipeline
-  uint64_t commands_not_isolated = 0;  // commands on one partition that ran key by key
-  uint64_t scripts_not_isolated = 0;   // that ran command after command
-  uint64_t evicted_clients = 0;        // let go for maxmemory-clients
+  uint64_t exec_not_isolated = 0;         // transactions that ran key by key without a majority
+  uint64_t whole_store_not_isolated = 0;  // scripts and transactions with KEYS, FLUSHDB and so on
+  uint64_t evicted_clients = 0;           // let go for maxmemory-clients
   uint64_t bytes_received = 0;
   uint64_t bytes_sent = 0;
   uint64_t reads = 0;  // of sockets
@@ -118,7 +117,7 @@ struct SessionStats {
 
   Command& of(CommandId id) { return commands[static_cast<size_t>(id)]; }
   /// Counts an error reply by its first word. `text` is without '-'.
-  void count_error(std::string_view text);
+  void count_error(std::string_view text, uint64_t count = 1);
   void add(const SessionStats& other);
   /// CONFIG RESETSTAT.
   void reset();

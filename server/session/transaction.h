@@ -1,10 +1,10 @@
 #pragma once
 
 #include <cstddef>
-#include <map>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/command_spec.h"
@@ -87,9 +87,15 @@ class Transaction {
     return commands_[command].refusal.denial != Denial::kNone;
   }
 
-  /// The keys for which nobody is woken until the queue has run, by their full names; each with
-  /// the turn that names its hold (docs/design/waiting.md).
-  std::map<std::string, uint64_t>& holds() { return holds_; }
+  /// A flush divides the queue into segments. Before the command at `position` runs, the session
+  /// calls `handler`, which executes the next segment and stores its results in the queue.
+  void set_next_segment(size_t position, CommandHandler handler) {
+    segment_start_ = position;
+    segment_handler_ = handler;
+  }
+  bool is_at_segment() const { return segment_handler_ != nullptr && next_ == segment_start_; }
+  CommandHandler take_segment_handler() { return std::exchange(segment_handler_, nullptr); }
+  size_t position() const { return next_; }
 
   /// Something is still to run that others may notice.
   bool has_effects_left() const { return next_ < effects_end_; }
@@ -119,7 +125,8 @@ class Transaction {
   size_t next_ = 0;
   size_t effects_end_ = 0;  // behind the last command that has one
   size_t queued_bytes_ = 0;
-  std::map<std::string, uint64_t> holds_;
+  size_t segment_start_ = 0;
+  CommandHandler segment_handler_ = nullptr;
 };
 
 }  // namespace kindred

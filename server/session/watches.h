@@ -1,7 +1,7 @@
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,8 +15,6 @@ struct WatchedKey {
   uint8_t database = 0;
   std::string name;
   uint64_t witness = 0;
-
-  bool is(const KeyRef& key) const { return database == key.database && name == key.key; }
 };
 
 /// The keys that a connection watches.
@@ -25,17 +23,21 @@ class Watches {
   bool empty() const { return watched_.empty(); }
   /// A key that is watched already stays as it was seen first.
   void add(const KeyRef& key, uint64_t witness) {
-    if (std::ranges::none_of(watched_, [&key](const WatchedKey& one) { return one.is(key); })) {
+    if (names_.emplace(key.database, key.key).second) {
       watched_.push_back({key.database, std::string(key.key), witness});
     }
   }
   const std::vector<WatchedKey>& all() const { return watched_; }
-  void clear() { watched_.clear(); }
+  void clear() { take(); }
   /// Watches nothing any more. What the keys are stays where it is in memory.
-  std::vector<WatchedKey> take() { return std::exchange(watched_, {}); }
+  std::vector<WatchedKey> take() {
+    names_.clear();
+    return std::exchange(watched_, {});
+  }
 
  private:
   std::vector<WatchedKey> watched_;
+  std::set<std::pair<uint8_t, std::string>> names_;
 };
 
 }  // namespace kindred

@@ -102,12 +102,10 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertEqual(sums, [0] * 120)
         self.assertEqual(self.other.get("{f}to"), b"120")
 
-    def test_a_script_that_leaves_the_partition_is_refused_only_after_watch(self):
+    def test_a_script_that_leaves_the_partition_commits_with_and_without_watch(self):
         queue = (("INCR", "{g}n"), ("EVAL", "return redis.call('INCR', 'elsewhere')", 1, "{g}n"))
-        with self.assertRaisesRegex(redis.exceptions.ExecAbortError, "another partition"):
-            execute(self.mine, *queue, watch="{g}n")
-        self.assertEqual(self.other.mget("{g}n", "elsewhere"), [None, None])
-        self.assertEqual(execute(self.mine, *queue), [1, 1])
+        self.assertEqual(execute(self.mine, *queue, watch="{g}n"), [1, 1])
+        self.assertEqual(execute(self.mine, *queue), [2, 2])
 
     def test_a_killed_script_takes_its_queue_with_it(self):
         def kill():

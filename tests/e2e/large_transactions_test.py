@@ -23,11 +23,11 @@ class LargeTransactionsTest(unittest.TestCase):
         self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
-    def test_queues_beyond_the_bound_are_counted(self):
-        self.start(1, {"request-timeout-ms": 10000})
-        for keys, counted in ((1, 0), (65536, 0), (65537, 1)):
-            set_as_one(self.clients[0], {f"{{t}}{number}": keys for number in range(keys)})
-            self.assertEqual(self.clients[0].info("stats")["exec_not_isolated"], counted)
+    def test_a_queue_with_too_many_keys_applies_nothing(self):
+        self.start(1, {})
+        with self.assertRaisesRegex(redis.ResponseError, "too large to run atomically.*nothing was applied"):
+            self.clients[0].pipeline().set("a", 1).delete(*["b"] * (1 << 20)).execute()
+        self.assertIsNone(self.clients[0].get("a"))
 
     def test_nobody_sees_a_part_of_a_thousand_writes(self):
         self.start(3, {"request-timeout-ms": 10000})

@@ -32,7 +32,7 @@ class ListsTest(unittest.TestCase):
         self.assertGreater(client.ttl("ring"), 0)
 
     def keys_of_two_partitions(self, client):
-        """Two lists that can't be changed together."""
+        """Two keys of different partitions."""
         slots = {key: client.execute_command("CLUSTER", "KEYSLOT", key) for key in ("from", "to", "else")}
         keys = sorted(slots, key=slots.get)
         return keys[0], keys[-1]

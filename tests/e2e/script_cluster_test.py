@@ -54,16 +54,16 @@ class LoadedScriptsTest(unittest.TestCase):
 
 
 class BusyTest(unittest.TestCase):
-    ENDLESS = (  # and the keys whose partitions are busy
+    ENDLESS = (  # and the keys that are busy
         (["EVAL_RO", "while true do end", 1, "a"], "a"),
         (["EVAL", "redis.call('GET', 'b') while true do end", 0], "b"),
     )
 
-    def test_a_slow_script_makes_its_partitions_busy_until_it_ends(self):
+    def test_a_slow_script_makes_its_keys_busy_until_it_ends(self):
         ports = self.enterContext(Cluster(3, {**DIRECTIVES, "busy-reply-threshold": 50})).ports
 
         def wait_for_busy(keys):
-            wait_until(lambda: all(("BUSY" in redis_cli(port, "INCR", f"{{{key}}}x")) == (key in keys)
+            wait_until(lambda: all(("BUSY" in redis_cli(port, "INCR", key)) == (key in keys)
                                    for key in "abc" for port in ports), 20, f"just '{keys}' are busy")
 
         for words, keys in self.ENDLESS:
@@ -90,4 +90,4 @@ class WholeStoreTest(unittest.TestCase):
                     ("return {call('INCR', KEYS[1]), call('RANDOMKEY')}", [2, b"{t}a"]),
                     ("call('FLUSHALL') return call('EXISTS', KEYS[1])", 0)):
                 self.assertEqual(client.eval("local call = redis.call " + script, 2, "{t}a", "{t}b"), reply, script)
-            self.assertEqual(client.info("stats")["scripts_not_isolated"], 5)
+            self.assertEqual(client.info("stats")["whole_store_not_isolated"], 5)

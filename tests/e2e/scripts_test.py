@@ -412,7 +412,7 @@ class ScriptsTest(unittest.TestCase):
             "redis.call('SET', KEYS[1], 1); return redis.call('INCR', 'somewhere else')", 1, "here"), 1)
         self.assertEqual(self.clients[2].get("here"), b"1")
 
-    def test_an_endless_script_blocks_only_its_partition(self):
+    def test_an_endless_script_blocks_only_its_keys(self):
         client = self.clients[0]
         client.set("{busy}", 1)
         endless = threading.Thread(target=lambda: self.assertRaisesRegex(
@@ -486,17 +486,10 @@ class ScriptsTest(unittest.TestCase):
         script = """local turn = redis.call('INCR', KEYS[1])
                     for i = 1, ARGV[1] do assert(redis.call('INCR', KEYS[1] .. i) == turn) end
                     return turn"""
-
-        def not_isolated():
-            return sum(client.info("stats")["scripts_not_isolated"] for client in self.clients)
-
-        before, turns = not_isolated(), []
+        turns = []
         self.in_parallel(3, lambda client, _: turns.append(client.eval(script, 1, "{many}", 1000)))
         self.assertEqual(sorted(turns), [1, 2, 3])
         self.assertEqual(self.clients[0].eval(script, 1, "{most}", 5000), 1)
-        self.assertEqual(not_isolated(), before)
-        self.assertEqual(self.clients[0].eval("return #KEYS", 65537, *["{too many}"] * 65537), 65537)
-        self.assertEqual(not_isolated(), before + 1)
 
     def test_loaded_scripts_are_known_at_every_node(self):
         digest = self.clients[0].script_load("return 'loaded ' .. ARGV[1]")

@@ -35,8 +35,7 @@ class TogetherTest(unittest.TestCase):
         context = client.execute_command("DPUT", "bull:mail:cart", "", "apples")
         client.execute_command("DPUT", "bull:mail:cart", "", "pears")
         client.mset({"bull:sms:id": 7, "bull:sms:gone": 1, "other": 1})
-        with self.assertRaisesRegex(redis.ResponseError, "hash tag.*TOGETHER"):
-            self.watched_write(client, "bull:mail:a", "bull:mail:b")
+        self.assertEqual(len(self.partitions(client, "bull:mail:a", "bull:mail:b")), 2)
         self.assertEqual(client.execute_command("KEYSPACE", "SET", "bull:*", "TOGETHER", 2), "OK")
         self.assertEqual(client.execute_command("KEYSPACE", "GET", "bull:*")[-2:], ["together", 2])
         client = self.clients[3]

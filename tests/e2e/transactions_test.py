@@ -97,7 +97,7 @@ class LikeRedisTest(unittest.TestCase):
                  for _ in range(numbers.randint(1, 25))]
         if numbers.random() < 0.8:
             queue = [["MULTI"], *queue, ["EXEC"]]
-            if kind != "any" and numbers.random() < 0.3:
+            if numbers.random() < 0.3:
                 queue.insert(0, ["WATCH", KEYS[kind][0]])
         return [*queue, ["MGET", *KEYS[kind]]]
 
@@ -166,7 +166,7 @@ class TransactionsTest(unittest.TestCase):
 
 
 class ScriptsInQueuesTest(unittest.TestCase):
-    """Each of a queue over several partitions, and of one on a single partition, which runs at the leader."""
+    """Each of a queue over several partitions, and of one on a single partition."""
 
     # ARGV: what it tells the log once it runs, and how far it counts.
     SCRIPT = ("redis.call('SET', KEYS[1], 1) redis.log(redis.LOG_WARNING, ARGV[1]) "
@@ -212,5 +212,5 @@ class ScriptsInQueuesTest(unittest.TestCase):
         redis.Redis(port=self.node.port).config_set("busy-reply-threshold", 1500)
         apart, as_one = (self.begin(prefix, self.ENDLESS) for prefix in ("endless:", "{endless}"))
         self.assertEqual(self.node.stop(), 0)
-        self.assertEqual(self.other.mget(apart), [b"1", b"1", None, b"1"])
+        self.assertEqual(self.other.mget(apart), [None] * 4)
         self.assertEqual(self.other.mget(as_one), [None] * 4)

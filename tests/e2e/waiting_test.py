@@ -130,6 +130,14 @@ class WaitingTest(unittest.TestCase):
         self.assertIn("WRONGTYPE", str(self.answer_of(mover)))
         self.assertEqual(self.answer_of(behind), ("jobs", "job"))
 
+    def test_blocking_moves_across_partitions_are_served_in_order(self):
+        movers = []
+        for number in range(6):
+            movers.append(self.waiter(number % 3, "BLMOVE", "jobs", f"working:{number}", "LEFT", "LEFT", 0))
+            self.wait_blocked(number + 1)
+        self.client(0).rpush("jobs", *"abcdef")
+        self.assertEqual([self.answer_of(mover) for mover in movers], list("abcdef"))
+
     def test_timeouts_are_exact_and_cost_nothing_else(self):
         times = []
         for _ in range(5):
@@ -284,7 +292,7 @@ class WaitingTest(unittest.TestCase):
                 self.assertEqual(queue.select(1).llen("jobs").execute()[-1], 1, bring)
                 self.assertEqual(waiter.result(), (b"jobs", b"job"))
 
-    def test_a_move_between_partitions_that_is_cut_short_leaves_its_element_in_a_list(self):
+    def test_a_move_between_partitions_that_is_cut_short_leaves_its_element_in_one_list(self):
         def keys_at(node, name):
             keys = (f"{name}:{number}" for number in itertools.count())
             return itertools.islice((key for key in keys if self.serving(key) == node), 8)
@@ -305,17 +313,9 @@ class WaitingTest(unittest.TestCase):
         self.cluster.nodes[2].kill()
         for mover in movers:
             mover.join()
-        for number, (source, destination) in enumerate(pairs):
-            if number % 2 == 0:
-                client.rename(source, source := f"renamed:{number}")
-            self.assertEqual({*client.lrange(source, 0, -1), *client.lrange(destination, 0, -1)}, jobs)
-        for source, destination in pairs[1::2]:
-            taken = set(client.lpop(source, len(jobs)))
-            pops = client.pipeline(transaction=False).lpop(source).lpop(source).lpop(source).execute()
-            taken.update(job for job in pops if job is not None)
-            while client.exists(source):  # what the dead node had borrowed
-                taken.add(client.blpop(source, 30)[1])
-            self.assertEqual({*taken, *client.lrange(destination, 0, -1)}, jobs)
+        for source, destination in pairs:
+            left, moved = client.pipeline().lrange(source, 0, -1).lrange(destination, 0, -1).execute()
+            self.assertCountEqual(left + moved, jobs)
 
     def test_client_unblock(self):
         client = self.client(0)

@@ -116,7 +116,7 @@ class WatchTest(unittest.TestCase):
                 pipeline.execute()
         self.assertEqual(other.mget("{w}a", "{w}b", "{w}c"), [b"1", b"2", None])
 
-    def test_keys_of_several_partitions_are_refused_and_change_nothing(self):
+    def test_a_watched_queue_may_write_other_partitions(self):
         mine, other, _ = self.clients
         mine.mset({"{tag}a": "1", "elsewhere": "1"})
         with mine.pipeline() as pipeline:
@@ -124,11 +124,9 @@ class WatchTest(unittest.TestCase):
             pipeline.multi()
             pipeline.set("{tag}a", "2")
             pipeline.set("elsewhere", "2")
-            with self.assertRaisesRegex(redis.exceptions.ExecAbortError, "one partition"):
-                pipeline.execute()
-        self.assertEqual(other.mget("{tag}a", "elsewhere"), [b"1", b"1"])
+            self.assertEqual(pipeline.execute(), [True, True])
+        self.assertEqual(other.mget("{tag}a", "elsewhere"), [b"2", b"2"])
 
-    def test_a_watch_over_several_partitions_lets_no_write_through_and_says_what_to_do(self):
-        said = redis_cli(self.cluster.ports[0], stdin="WATCH {x}a {y}b\nMULTI\nSET {x}a 1\nEXEC\n")
-        self.assertRegex(said, "EXECABORT.*hash tag.*TOGETHER")
+    def test_a_watched_key_of_another_partition_guards_the_queue(self):
+        redis_cli(self.cluster.ports[0], stdin="WATCH {x}a {y}b\nSET {y}b 1\nMULTI\nSET {x}a 1\nEXEC\n")
         self.assertIsNone(self.clients[1].get("{x}a"))

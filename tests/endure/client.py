@@ -30,7 +30,8 @@ async def read_reply(reader):
         return None
     if kind == "$":
         return (await reader.readexactly(int(text) + 2))[:-2].decode()
-    return [await read_reply(reader) for _ in range(int(text))]
+    replies = [await read_reply(reader) for _ in range(int(text))]
+    return next((Failed(f"nested-{reply}") for reply in replies if isinstance(reply, Failed)), replies)
 
 
 class Client:
@@ -43,14 +44,18 @@ class Client:
         self._dialling = asyncio.Lock()
 
     async def ask(self, *words):
+        return (await self.ask_all([words]))[0]
+
+    async def ask_all(self, commands, may_reconnect=True):
+        """Sends a pipeline on one connection. Returns its replies, or raises its first error."""
         asked = time.monotonic()
-        reply = await self._exchange(words)
-        failure = reply if isinstance(reply, Failed) else None
+        replies = await self._exchange(commands) if may_reconnect or self._writer else [Failed("refused")]
+        failure = next((reply for reply in replies if isinstance(reply, Failed)), None)
         self._record(self._node, asked, failure)
         if failure:
             await asyncio.sleep(PAUSE_AFTER_AN_ERROR_S)
             raise failure
-        return reply
+        return replies
 
     async def insist(self, *words):
         """For what may be done twice: asks until it is answered."""
@@ -61,21 +66,21 @@ class Client:
                 except Failed:
                     continue
 
-    async def _exchange(self, words):
+    async def _exchange(self, commands):
         async with self._dialling:
             if self._writer is None:
                 try:
                     reader, self._writer = await asyncio.open_connection("127.0.0.1", self._node.port)
                 except OSError:
-                    return Failed("refused")
+                    return [Failed("refused")]
                 self._listener = asyncio.create_task(self._listen(reader))
         loop = asyncio.get_running_loop()
-        reply = loop.create_future()
-        self._waiting.append(reply)
-        self._writer.write(encoded(words))
+        replies = [loop.create_future() for _ in commands]
+        self._waiting.extend(replies)
+        self._writer.write(b"".join(map(encoded, commands)))
         timer = loop.call_later(TIMEOUT_S, self._writer.transport.abort)
         try:
-            return await asyncio.shield(reply)
+            return [await asyncio.shield(reply) for reply in replies]
         finally:
             timer.cancel()
 

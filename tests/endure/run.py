@@ -1,5 +1,6 @@
 """Clients count, take locks or work off queues at three nodes, which are restarted, killed and halted
-in turn. Closes with what was promised and whether it held."""
+in turn. The transactions workload runs on five nodes and adds network partitions, joins and leaves (resize).
+Closes with what was promised and whether it held."""
 
 import argparse
 import asyncio
@@ -11,11 +12,14 @@ sys.path[:0] = [str(HERE), str(HERE.parent)]
 
 from counters import Counters  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
+from harness.cuts import CuttableCluster  # noqa: E402
 from locks import Locks  # noqa: E402
 from queues import Queues  # noqa: E402
+from ring_trial import NODES, RING_FAULTS, RingTrial  # noqa: E402
+from transactions import Transactions  # noqa: E402
 from trial import FAULTS, Trial  # noqa: E402
 
-WORKLOADS = {"counters": Counters, "locks": Locks, "queue": Queues}
+WORKLOADS = {"counters": Counters, "locks": Locks, "queue": Queues, "transactions": Transactions}
 
 
 async def endure(trial, workload, faults):
@@ -34,14 +38,18 @@ def main():
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--rate", type=float, default=20,
                         help="requests a second of each client, answered or not (20); 0: full speed")
-    parser.add_argument("--fault", choices=FAULTS, action="append", help="only this kind; may be repeated")
+    parser.add_argument("--fault", choices=RING_FAULTS, action="append", help="only this kind; may be repeated")
     parser.add_argument("--engine", default="rocksdb")
     options = parser.parse_args()
     if options.minutes < 0.5:
         parser.error("less than half a minute has no room for faults")
-    with Cluster(3, {"storage-engine": options.engine, "workers": 2}) as cluster:
-        trial = Trial(cluster, options.minutes * 60, options.rate)
-        asyncio.run(endure(trial, WORKLOADS[options.workload](trial), options.fault or list(FAULTS)))
+    make_cluster, size, make_trial, faults = ((CuttableCluster, NODES, RingTrial, RING_FAULTS)
+                                              if options.workload == "transactions" else (Cluster, 3, Trial, FAULTS))
+    if not set(options.fault or ()) <= set(faults):
+        parser.error(f"the faults of this workload are {', '.join(faults)}")
+    with make_cluster(size, {"storage-engine": options.engine, "workers": 2}) as cluster:
+        trial = make_trial(cluster, options.minutes * 60, options.rate)
+        asyncio.run(endure(trial, WORKLOADS[options.workload](trial), options.fault or list(faults)))
     print(f"{trial.verdicts.count(True)} passed, {trial.verdicts.count(False)} failed")
     return 0 if all(trial.verdicts) else 1
 

@@ -62,18 +62,23 @@ class Trial:
                 return
             wait_for_time(time.time() + QUIET_S)
             lap, place = divmod(turn, len(nodes))
-            node, fault = nodes[place], faults[(lap + place) % len(faults)]
-            begin, end = (getattr(node, name) for name in FAULTS[fault])
-            print(f"{self.now_s():6.1f} s  {fault} {node.name}, away for {away_s} s", flush=True)
-            self._check_alive()
-            self._running_since[node] = math.inf
-            begin()
-            wait_for_time(time.time() + away_s)
-            end()
-            node.wait_ready()
-            self._running_since[node] = time.monotonic()
+            self._interrupt(nodes[place], faults[(lap + place) % len(faults)], away_s)
             self._check_alive()
             self._cluster.settle()
+
+    def _interrupt(self, node, fault, away_s):
+        begin, end = (getattr(node, name) for name in FAULTS[fault])
+        self._log(f"{fault} {node.name}, away for {away_s} s")
+        self._check_alive()
+        self._running_since[node] = math.inf
+        begin()
+        wait_for_time(time.time() + away_s)
+        end()
+        node.wait_ready()
+        self._running_since[node] = time.monotonic()
+
+    def _log(self, text):
+        print(f"{self.now_s():6.1f} s  {text}", flush=True)
 
     def judge(self, held, text):
         self.verdicts.append(bool(held))
@@ -104,7 +109,7 @@ class Trial:
     def _record(self, node, asked, failure):
         if failure:
             self._failures[failure.kind] += 1
-        if self._running_since[node] <= asked < self._began + self._seconds:
+        if self._running_since.get(node, math.inf) <= asked < self._began + self._seconds:
             minute = (asked - self._began) // 60
             self._asked[minute] += 1
             self._answered[minute] += failure is None

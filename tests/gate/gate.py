@@ -25,6 +25,7 @@ PYTHON = "/usr/bin/python3"
 SIMULATOR_RUNS = (
     (140, []),
     (60, ["--clients", "serial"]),
+    (60, ["--clients", "bank"]),
     (40, ["--clients", "counters,fields,carts,queues,boards,visitors"]),
     (40, ["--clients", "transactions,scripts,moves"]),
     (20, ["--clients", "locks,resets"]),
@@ -139,7 +140,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """300 seeds of the simulator, each the life of a cluster with faults."""
+    """360 seeds of the simulator, each the life of a cluster with faults."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     return sum((simulate(log, "release", ["--seeds", seeds * factor, "--seconds", 30, *clients])
@@ -147,7 +148,7 @@ def stage_simulator(log, factor=1):
 
 
 def stage_simulator_long(log):
-    """1,500 seeds of the simulator."""
+    """1,800 seeds of the simulator."""
     return stage_simulator(log, factor=5)
 
 

@@ -33,3 +33,8 @@ def repeat_during(work, repeated):
             results.append(repeated())
         working.result()
     return [*results, repeated()]
+
+
+def metric(nodes, name):
+    """Returns the sum of an INFO field over the nodes."""
+    return sum(connect(node).info("everything")[name] for node in nodes)

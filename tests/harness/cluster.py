@@ -1,5 +1,6 @@
 """Kindred nodes on loopback."""
 
+import itertools
 import os
 import pathlib
 import shutil
@@ -72,6 +73,7 @@ class Cluster:
         self._ready_timeout_s = ready_timeout_s
         self._directives = {**self.USUAL, **(directives or {})}
         self._prefix = prefix
+        self._added_numbers = itertools.count(size + 1)
         ports = ports or [(free_port(), free_port()) for _ in range(size)]
         seeds = [peer for _, peer in ports[:SEEDS_MAX]] if size > 1 else []
         self.nodes = [self._make_node(number, port, peer, seeds, {})
@@ -84,7 +86,7 @@ class Cluster:
 
     def add_node(self, directives=None):
         """One more node, not started yet, that finds the cluster through the first one."""
-        node = self._make_node(len(self.nodes) + 1, free_port(), free_port(),
+        node = self._make_node(next(self._added_numbers), free_port(), free_port(),
                                [self.nodes[0].peer_port], directives or {})
         self.nodes.append(node)
         return node

@@ -3,10 +3,13 @@
 import asyncio
 import contextlib
 import functools
+import ipaddress
 import threading
 
 from harness.cluster import Cluster
 from harness.process import free_port
+
+FIRST_HOST = ipaddress.ip_address("127.0.0.10")
 
 
 class CuttableCluster(Cluster):
@@ -15,19 +18,18 @@ class CuttableCluster(Cluster):
 
     def __init__(self, size, directives=None):
         self._relay_ports = [free_port() for _ in range(size)]
-        self._hosts = [f"127.0.0.{10 + number}" for number in range(size)]
+        self._hosts = {}  # by node
+        self._relays = []
         self._cut_off = set()  # hosts
         self._broken = set()  # connections that have lost bytes
-        super().__init__(size, directives)
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
-        self._relays = [self._run(asyncio.start_server(functools.partial(self._relay, host, node), "127.0.0.1", port))
-                        for host, node, port in zip(self._hosts, self.nodes, self._relay_ports)]
+        super().__init__(size, directives)
 
     def cut_off(self, nodes):
         """What these and the others send each other is lost, and no connection is closed to tell them."""
-        self._cut_off = {self._hosts[self.nodes.index(node)] for node in nodes}
+        self._cut_off = {self._hosts[node] for node in nodes}
 
     def heal(self):
         self._run(self._heal())
@@ -40,9 +42,17 @@ class CuttableCluster(Cluster):
         self._loop.close()
 
     def _make_node(self, number, port, peer_port, seeds, directives):
-        behind_relay = {"bind": (self._hosts[number - 1], "127.0.0.1"), "announce-host": "127.0.0.1",
-                        "announce-peer-port": self._relay_ports[number - 1]}
-        return super()._make_node(number, port, peer_port, self._relay_ports, {**directives, **behind_relay})
+        if number <= len(self._relay_ports):
+            seeds = self._relay_ports
+        else:
+            seeds = [relay_port for node, relay_port in zip(self._hosts, self._relay_ports) if node in self.nodes]
+            self._relay_ports.append(free_port())
+        host, relay_port = str(FIRST_HOST + number - 1), self._relay_ports[number - 1]
+        behind_relay = {"bind": (host, "127.0.0.1"), "announce-host": "127.0.0.1", "announce-peer-port": relay_port}
+        node = super()._make_node(number, port, peer_port, seeds, {**directives, **behind_relay})
+        self._hosts[node] = host
+        self._relays.append(self._run(asyncio.start_server(functools.partial(self._relay, host, node), "127.0.0.1", relay_port)))
+        return node
 
     def _run(self, coroutine):
         return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result()

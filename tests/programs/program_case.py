@@ -20,7 +20,7 @@ from harness.wait import wait_until
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
 NODE_PACKAGES = ROOT / "build" / "program-packages"
 INTERPRETERS = {".py": sys.executable, ".js": "node", ".rb": "ruby"}
-DIRECTIVES = {"workers": 2, "request-timeout-ms": 10000}  # patient, for a busy machine
+DIRECTIVES = {"request-timeout-ms": 10000}  # patient, for a busy machine
 TIMEOUT_S = 120
 
 
@@ -98,16 +98,25 @@ class ProgramCase(unittest.TestCase):
                 error.add_note(f"-- {program.name}:\n{program.log()[-3000:]}")
             raise
 
-    def start_nodes(self):
-        """Returns the URLs of three nodes."""
+    def start_nodes(self, size=3, workers=2):
+        """Returns the URLs of the nodes."""
         if self.on_redis:
             self.nodes = self._start_relays_to_redis()
         else:
-            cluster = Cluster(3, DIRECTIVES)
+            cluster = Cluster(size, {**DIRECTIVES, "workers": workers})
             self.addCleanup(cluster.destroy)
             cluster.start()
             self.nodes = list(cluster.nodes)
+        return self.urls()
+
+    def urls(self):
         return [f"redis://127.0.0.1:{node.port}" for node in self.nodes]
+
+    def put_leader_first(self, key):
+        """Moves the node that leads the key's partition to the front of self.nodes."""
+        if not self.on_redis:
+            port = self._port_that_serves(key)
+            self.nodes.sort(key=lambda node: node.port != port)
 
     def client(self, number, **options):
         client = redis.Redis("127.0.0.1", self.nodes[number].port, socket_timeout=TIMEOUT_S,
@@ -122,11 +131,9 @@ class ProgramCase(unittest.TestCase):
         together: the pattern and the number of KEYSPACE SET ... TOGETHER.
         """
         self.start_nodes()
-        if not self.on_redis:
-            if together:
-                self._keep_together(*together)
-            port = self._port_that_serves(key)
-            self.nodes.sort(key=lambda node: node.port != port)
+        if together and not self.on_redis:
+            self._keep_together(*together)
+        self.put_leader_first(key)
         proxy = self._start_haproxy([node.port for node in self.nodes])
         self.environment["REDIS_URL"] = f"redis://127.0.0.1:{proxy.port}"
 

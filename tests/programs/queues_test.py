@@ -38,9 +38,9 @@ class QueuesTest(ProgramCase):
         self.assertLessEqual(twice, twice_max)
         self.assertLessEqual(set(done), queued | unsure)
 
-    def test_celery_together(self):
+    def test_celery(self):
         self.need_python("celery")
-        self.start_behind_proxy("celery", ("*", 0))
+        self.start_behind_proxy("celery")
         worker = self.start(sys.executable, "-m", "celery", "-A", "celery_jobs", "worker", "-c", 1,
                             "--prefetch-multiplier", 1, "-l", "INFO")
         worker.wait_for_log("ready.", TIMEOUT_S)
@@ -49,9 +49,9 @@ class QueuesTest(ProgramCase):
         self.assert_jobs_are_done(worker, self.start_app("celery_jobs.py"), lost_max=1, twice_max=2)
         self.assert_ends_well(self.start_app("celery_jobs.py", *worker.told("done")))
 
-    def run_sidekiq(self, together):
+    def test_sidekiq(self):
         self.need_ruby("sidekiq")
-        self.start_behind_proxy("queue:default", together)
+        self.start_behind_proxy("queue:default")
         worker = self.start("sidekiq", "-r", APPS / "sidekiq_jobs.rb", "-c", 1)
         worker.wait_for_log("working", TIMEOUT_S)
         # Lost: the job of the BRPOP that broke. Twice: the one that redis-rb sends again.
@@ -59,15 +59,9 @@ class QueuesTest(ProgramCase):
         self.assert_ends_well(self.start_app("sidekiq_jobs.rb", "later"))
         worker.wait_for_log("the scheduled job was retried", TIMEOUT_S)
 
-    def test_sidekiq_as_it_is(self):
-        self.run_sidekiq(None)
-
-    def test_sidekiq_together(self):
-        self.run_sidekiq(("*", 0))
-
-    def test_rq_together(self):
+    def test_rq(self):
         self.need_python("rq")
-        self.start_behind_proxy("rq:queue:default", ("rq:*", 0))
+        self.start_behind_proxy("rq:queue:default")
         worker = self.start_app("rq_jobs.py", "work")
         worker.wait_for_log("Listening on", TIMEOUT_S)
         # Lost: the job that the worker had popped and not begun.
@@ -85,25 +79,38 @@ class QueuesTest(ProgramCase):
                                   lost_max=0, twice_max=1)
         self.assert_ends_well(self.start_app("bullmq_jobs.js", "later", prefix))
 
+    def test_bullmq_as_it_is(self):
+        self.run_bullmq("bull", None)
+
     def test_bullmq_with_a_hash_tag(self):
         self.run_bullmq("{bull}", None)
 
     def test_bullmq_together(self):
         self.run_bullmq("bull", ("bull:*", 2))
 
-    def test_bullmq_on_all_nodes_counts_no_errors(self):
+    def run_bullmq_on_all_nodes(self, prefix, jobs):
         self.need_npm()
         self.environment["REDIS_URLS"] = ",".join(self.start_nodes())
-        self.assert_ends_well(self.start_app("bullmq_jobs.js", "spread", "{bull}"))
+        self.assert_ends_well(self.start_app("bullmq_jobs.js", "spread", prefix, jobs))
         for number in range(3):
             errors = self.client(number).info("errorstats")
             for kind in ("TRYAGAIN", "NOQUORUM", "NOREPLICAS"):
                 self.assertNotIn(f"errorstat_{kind}", errors)
 
+    def test_bullmq_on_all_nodes_counts_no_errors(self):
+        self.run_bullmq_on_all_nodes("bull", 600)
+
+    def test_tagged_bullmq_on_all_nodes_counts_no_errors(self):
+        self.run_bullmq_on_all_nodes("{bull}", 4000)
+
     def test_bullmq_with_a_backlog(self):
         self.need_npm()
-        self.start_behind_proxy("{bull}")
-        self.assert_ends_well(self.start_app("bullmq_jobs.js", "backlog", "{bull}"))
+        self.start_behind_proxy()
+        for prefix in ("{bull}", "bull"):
+            program = self.start_app("bullmq_jobs.js", "backlog", prefix)
+            for phase in ("drained", "cleaned", "obliterated", "delayed"):
+                program.wait_for_log(phase, TIMEOUT_S)
+            self.assert_ends_well(program)
 
     def test_bullmq_with_a_backlog_of_50000_beside_a_producer(self):
         self.need_npm()
@@ -117,10 +124,10 @@ class QueuesTest(ProgramCase):
 
     def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
         self.need_npm()
-        self.start_behind_proxy("{bull}")
-        worker = self.start_app("bullmq_jobs.js", "work", "{bull}")
+        self.start_behind_proxy()
+        worker = self.start_app("bullmq_jobs.js", "work", "bull")
         worker.wait_for_log("working", TIMEOUT_S)
-        producer = self.start_app("bullmq_jobs.js", "produce", "{bull}")
+        producer = self.start_app("bullmq_jobs.js", "produce", "bull")
         producer.wait_for_log("queued 500", TIMEOUT_S)
         done, queued = len(worker.told("done")), len(producer.told("queued"))
         print(f"{done} jobs done while {queued} were queued", flush=True)

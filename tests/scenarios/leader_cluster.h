@@ -26,16 +26,14 @@ class ListedProcedure final : public Procedure {
   std::span<const KeyRef> declared_keys() const override { return {}; }
   Status resume(ProcedureKeys& keys, Outcome* outcome) override {
     for (; next_ < operations_.size(); ++next_) {
-      const ProcedureKeys::Access access = keys.open(operations_[next_].key);
-      if (access == ProcedureKeys::Access::kLoading) {
+      if (!keys.open(operations_[next_].key)) {
         return Status::kWaitsForKeys;
-      }
-      if (access == ProcedureKeys::Access::kOutside) {
-        *outcome = failure(OutcomeCode::kNotAReplica);
-        return Status::kRollback;
       }
       if (*ending_ == Status::kSuspended) {
         return Status::kSuspended;
+      }
+      if (!keys.precompute(operations_[next_])) {
+        return Status::kWaitsForKeys;
       }
       last_ = keys.run(operations_[next_]);
     }
@@ -57,9 +55,16 @@ class LeaderCluster : public testing::Test {
   static constexpr NodeId kNodes = 5;
   static constexpr size_t kOther = 1;  // the second key; operations use key 0 by default
 
-  LeaderCluster() {
+  /// `owners` may list three other replicas for each partition.
+  explicit LeaderCluster(const std::vector<NodeId>& owners = {}) {
+    if (!owners.empty()) {
+      world_.document.ring = Ring::make(exchange_test::kPartitions, 3, 3, owners).value();
+      for (NodeId node = 1; node <= kNodes; ++node) {
+        world_.restart(node);
+      }
+    }
     for (uint64_t number = 0; number < 3; ++number) {
-      keys_.push_back(world_.key(number));
+      add_key(kPartition);
     }
     world_.settle();
     world_.carry = [this](NodeId, NodeId, std::function<void()> arrival) {
@@ -72,6 +77,7 @@ class LeaderCluster : public testing::Test {
     pass_ms(1000);
   }
 
+  void add_key(uint16_t partition) { keys_.push_back(world_.key(keys_.size(), partition)); }
   Operation get(size_t key = 0) const {
     Operation operation;
     operation.key = keys_[key];
@@ -94,15 +100,18 @@ class LeaderCluster : public testing::Test {
     operation.integer = 1;
     return operation;
   }
-  Operation set_field(std::string_view name, std::string_view value) const {
+  Operation set_field(std::string_view name, std::string_view value, size_t key = 0) const {
     return modify(Modification::kElements,
-                  encode_request({.what = ElementRequest::What::kPut, .arguments = {name, value}}));
+                  encode_request({.what = ElementRequest::What::kPut, .arguments = {name, value}}),
+                  key);
   }
-  Operation procedure(std::vector<Operation> operations) {
-    world_.make_procedure = [this, operations](const Operation&) {
-      return std::make_unique<ListedProcedure>(operations, &procedure_ending_);
+  Operation procedure(std::vector<Operation> operations, size_t home_key = 0) {
+    procedures_.push_back(std::move(operations));
+    world_.make_procedure = [this](const Operation& request) {
+      const size_t number = std::stoul(std::string(request.value.bytes()));
+      return std::make_unique<ListedProcedure>(procedures_[number], &procedure_ending_);
     };
-    return modify(Modification::kProcedure, "listed");
+    return modify(Modification::kProcedure, std::to_string(procedures_.size() - 1), home_key);
   }
   void resume_procedure() {
     procedure_ending_ = Procedure::Status::kCommit;
@@ -258,6 +267,7 @@ class LeaderCluster : public testing::Test {
   }
 
   std::vector<KeyRef> keys_;
+  std::vector<std::vector<Operation>> procedures_;
   std::map<ClientToken, NodeId> submitted_at_;
   std::deque<std::function<void()>> in_flight_;
   std::deque<std::function<void()>> delayed_;

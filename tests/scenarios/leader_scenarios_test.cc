@@ -180,14 +180,6 @@ TEST_F(Leader, RollbackKeepsTheOtherWritesOfItsBatch) {
   EXPECT_EQ(read(2, kOther), "nil");
 }
 
-TEST_F(Leader, ProcedureCannotOpenKeysOfOtherPartitions) {
-  Operation outside = increment();
-  outside.key = make_key("a", exchange_test::kPartitions);
-  ASSERT_NE(outside.key.partition, kPartition);
-  EXPECT_EQ(await(submit(4, procedure({increment(), outside}))).code, OutcomeCode::kNotAReplica);
-  EXPECT_EQ(read(2), "nil");
-}
-
 TEST_F(Leader, MalformedProcedureFails) {
   EXPECT_NE(await(submit(4, modify(Modification::kProcedure))).code, OutcomeCode::kOk);
   EXPECT_EQ(run(4, increment()).integer, 1);

@@ -2,12 +2,12 @@
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
   OUTPUT_VARIABLE kindred_commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
 
-kindred_library(kindred_order SOURCES order.cc serial_history.cc)
+kindred_library(kindred_order SOURCES append_history.cc dependency_graph.cc order.cc serial_history.cc)
 kindred_library(kindred_sim
   SOURCES cart_judge.cc client.cc client_reads.cc cluster.cc contest_boards.cc contest_carts.cc contest_client.cc contest_counters.cc contest_judge.cc
           contest_locks.cc contest_plan.cc contest_queues.cc contest_transfers.cc contest_visitors.cc ending.cc faults.cc membership_judge.cc
           network.cc node.cc node_membership.cc node_requests.cc operator.cc oracle.cc oracle_final.cc
-          contest_serial.cc message_text.cc program.cc serial_checker.cc
+          bank_checker.cc contest_bank.cc contest_serial.cc message_text.cc program.cc serial_checker.cc
           oracle_reads.cc plan.cc queue_judge.cc routing.cc shard_host.cc shard_knowledge.cc
   DEPENDS kindred_boot kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
     kindred_record kindred_resolvers kindred_routing)
@@ -25,7 +25,7 @@ add_test(NAME sim_contests_test
   COMMAND kindred-sim --seeds 200 --seconds 5 --peaceful --clients counters)
 set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_transactions_test
-  COMMAND kindred-sim --seeds 40 --seconds 10 --clients serial,transactions,scripts,moves)
+  COMMAND kindred-sim --seeds 40 --seconds 10 --clients bank,serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)
 
 # Seeds that once found a defect.

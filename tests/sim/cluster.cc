@@ -27,7 +27,8 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
   }
   for (const Contest& contest : plan_.contests) {
     for (uint32_t key = contest.first_key; key < contest.first_key + contest.keys; ++key) {
-      key_names_[key] += contest.keys > 1 ? "{together}" : "";
+      key_names_[key] +=
+          contest.keys > 1 && contest.kind != Contest::Kind::kBank ? "{together}" : "";
       for (uint32_t place = 1; place < plan_.places; ++place) {
         key_names_[plan_.key_at_place(key, place)] = key_at_place(key_names_[key], place);
       }
@@ -217,9 +218,13 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
   constexpr uint64_t kAnswerSlackUs = 250'000;
   constexpr uint64_t kExtensionsMax = 3;
   const uint64_t took_us = queue_.now_us() - asked_us;
+  // Under faults, a transaction of each other client may hold a lock through three attempts that
+  // time out.
+  const uint64_t queued = has_cross_partition_ && !plan_.is_calmed ? plan_.contest_clients : 0;
+  const uint64_t extensions = kExtensionsMax * (1 + queued);
   const uint64_t bound_us =
       timeout_ms * 1000ULL + kAnswerSlackUs +
-      (reply.may_be_extended ? kExtensionsMax * plan_.request_timeout_ms * 1000 : 0);
+      (reply.may_be_extended ? extensions * plan_.request_timeout_ms * 1000 : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
     oracle_.fail("answered after " + std::to_string(took_us / 1000) + " ms, the timeout being " +
                  std::to_string(timeout_ms) + " ms");
@@ -233,6 +238,8 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("leader_requests", metrics.leader_requests);
   probes_.add("leader_entries", metrics.leader_entries);
   probes_.add("leader_retries", metrics.leader_retries);
+  probes_.add("cross_partition_commits", metrics.cross_partition_commits);
+  probes_.add("transaction_restarts", metrics.transaction_restarts);
   probes_.add("leaderless_requests", metrics.leaderless_requests);
   if (plan_.is_calmed && metrics.leaderless_requests != 0) {
     oracle_.fail("a request took the leaderless fallback without any fault");

@@ -78,6 +78,8 @@ class SimCluster {
   /// For how long nodes were paused or procedures suspended since then, in total.
   uint64_t paused_since(uint64_t since_us) const;
   void note_pause(uint64_t length_us) { pauses_.emplace_back(queue_.now_us(), length_us); }
+  /// From now on, requests may wait for the locks of cross-partition transactions.
+  void note_cross_partition() { has_cross_partition_ = true; }
   /// Every request is answered in time, but by nodes that stood still.
   void check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms);
   void collect_probes(Shard& shard);
@@ -128,7 +130,8 @@ class SimCluster {
   std::vector<std::unique_ptr<SimNode>> nodes_;
   bool is_healing_ = false;
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // beginning, length
-  uint64_t lost_us_ = 0;                               // when a copy last lost something
+  bool has_cross_partition_ = false;
+  uint64_t lost_us_ = 0;  // when a copy last lost something
   ClientToken last_token_ = 0;
 };
 

@@ -32,6 +32,8 @@ ClientMaker* maker_of(Contest::Kind kind) {
       return make_board_client;
     case Contest::Kind::kSerial:
       return make_serial_client;
+    case Contest::Kind::kBank:
+      return make_bank_client;
     case Contest::Kind::kVisitors:
       break;
   }
@@ -129,7 +131,8 @@ void ContestClient::look_last() {
   const std::vector<SimNode*> members = cluster_.members();
   for (const size_t contest : contests_) {
     if ((type_of(contest) != kTypeList && type_of(contest) != kTypeSortedSet) ||
-        cluster_.plan().contests[contest].kind == Contest::Kind::kSerial) {
+        cluster_.plan().contests[contest].kind == Contest::Kind::kSerial ||
+        cluster_.plan().contests[contest].kind == Contest::Kind::kBank) {
       continue;
     }
     Request request = range_of(contest, 0);

@@ -79,8 +79,9 @@ class ContestClient {
 
 using ClientMaker = std::unique_ptr<ContestClient>(Contest::Kind kind, SimCluster& cluster,
                                                    ContestJudge& judge, uint32_t number);
-ClientMaker make_board_client, make_cart_client, make_counter_client, make_lock_client,
-    make_queue_client, make_serial_client, make_transfer_client, make_visitor_client;
+ClientMaker make_bank_client, make_board_client, make_cart_client, make_counter_client,
+    make_lock_client, make_queue_client, make_serial_client, make_transfer_client,
+    make_visitor_client;
 
 /// The items of an answer on elements.
 [[nodiscard]] std::vector<std::string> items_of(const Outcome& outcome);

@@ -236,6 +236,9 @@ void ContestJudge::found(uint32_t key, uint32_t place, const State& state) {
     if (contest.kind == Contest::Kind::kSerial) {
       return books_[i].serial.found(key - first_key, state, now_ms);
     }
+    if (contest.kind == Contest::Kind::kBank) {
+      return books_[i].bank.found(key - first_key, state);
+    }
     if (key == first_key) {
       check_ranked(i, state, now_ms);
     }
@@ -290,12 +293,16 @@ void ContestJudge::check() {
   const uint64_t now_us = cluster_.queue().now_us();
   for (size_t i = 0; i < books_.size() && !cluster_.oracle().failed(); ++i) {
     cluster_.probes().add("contest_judged");
-    if (const Contest& contest = cluster_.plan().contests[i];
-        contest.kind == Contest::Kind::kSerial) {
+    const Contest& contest = cluster_.plan().contests[i];
+    if (contest.kind == Contest::Kind::kBank) {
+      books_[i].bank.check(cluster_, contest.first_key);
+      continue;
+    }
+    if (contest.kind == Contest::Kind::kSerial) {
       books_[i].serial.check(cluster_, contest.first_key);
       continue;
     }
-    if (!is_of_numbers(cluster_.plan().contests[i])) {
+    if (!is_of_numbers(contest)) {
       if (const std::string flaw = flaw_in(i); !flaw.empty()) {
         cluster_.oracle().fail("contest " + std::to_string(i) + ": " + flaw);
       }

@@ -7,6 +7,7 @@
 
 #include "replication/causal/state.h"
 #include "replication/types/hyperloglog.h"
+#include "tests/sim/bank_checker.h"
 #include "tests/sim/cart_judge.h"
 #include "tests/sim/order.h"
 #include "tests/sim/queue_judge.h"
@@ -46,6 +47,7 @@ class ContestJudge {
   CartJudge& cart(size_t contest) { return books_[contest].cart; }
   QueueJudge& queue(size_t contest) { return books_[contest].queue; }
   SerialChecker& serial(size_t contest) { return books_[contest].serial; }
+  BankChecker& bank(size_t contest) { return books_[contest].bank; }
 
   /// What all replicas of a key hold once the cluster has settled, after `place` regroupings.
   void found(uint32_t key, uint32_t place, const State& state);
@@ -74,6 +76,7 @@ class ContestJudge {
     CartJudge cart;
     QueueJudge queue;
     SerialChecker serial;
+    BankChecker bank;
   };
 
   /// How long a lock is its owner's yet.

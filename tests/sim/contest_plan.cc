@@ -3,6 +3,7 @@
 #include <array>
 
 #include "replication/types/elements.h"
+#include "tests/sim/bank_checker.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/prng.h"
 #include "tests/sim/serial_checker.h"
@@ -39,6 +40,7 @@ uint8_t choose_type(Contest::Kind kind, Prng& prng) {
       return kOfQueues[prng.below(kOfQueues.size())];
     case Contest::Kind::kMoves:
     case Contest::Kind::kSerial:
+    case Contest::Kind::kBank:
       return kTypeList;
     case Contest::Kind::kBoard:
       return kTypeSortedSet;
@@ -71,7 +73,8 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
   if (plan.is_calmed) {
     calm(plan);
   }
-  if (!prng.one_in(4)) {
+  // Runs of the bank alone leave out the other clients, which would take most of their time.
+  if (!prng.one_in(4) || kinds == std::vector{Contest::Kind::kBank}) {
     plan.keys.clear();
     plan.rules.clear();
     plan.clients = 0;
@@ -82,19 +85,20 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
   bool may_regroup = plan.clients == 0 && !plan.is_calmed;
   for (uint64_t left = prng.between(1, 2); left != 0; --left) {
     const Contest::Kind kind = kinds[prng.below(kinds.size())];
-    if (kind == Contest::Kind::kSerial) {
-      add(plan, kind, kSerialKeys, prng);
-      std::fill_n(plan.keys.end() - kSerialKeys, kListKey, KeyClass::kContested);
+    if (const bool is_bank = kind == Contest::Kind::kBank;
+        is_bank || kind == Contest::Kind::kSerial) {
+      add(plan, kind, is_bank ? kBankKeys : kSerialKeys, prng);
+      std::fill_n(plan.keys.begin() + plan.contests.back().first_key,
+                  is_bank ? kBankStrings : kListKey, KeyClass::kContested);
       // Only sloppy quorums permit the leaderless fallback, so three nodes get them too.
       plan.quorum.is_sloppy =
           plan.quorum.is_sloppy || (plan.quorum.write == 2 && plan.rules.empty() && prng.one_in(4));
-      may_regroup = false;  // the simulated router has no connections and no blocked clients
+      may_regroup = may_regroup && is_bank;  // the simulated router has no blocked clients
       break;
     }
     if (kind == Contest::Kind::kAccounts || kind == Contest::Kind::kScripts ||
         kind == Contest::Kind::kMoves) {
       add(plan, kind, 3, prng);
-      plan.copies_change_every_ms = 0;  // it could move the keys to different partitions
       continue;
     }
     for (uint64_t count = prng.between(1, 2); count != 0; --count) {

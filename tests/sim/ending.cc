@@ -301,6 +301,12 @@ void SimCluster::check_end() {
     if (!node->idle()) {
       oracle_.fail("node " + std::to_string(node->number()) + " has work left over");
     }
+    for (ShardHost* host : node->shards()) {
+      const ShardMetrics& metrics = host->shard().metrics();
+      if (metrics.prepared_transactions != 0 || metrics.in_doubt_transactions != 0) {
+        oracle_.fail("node " + std::to_string(node->number()) + " reports a prepared transaction");
+      }
+    }
   }
   check_hints();
   check_logs();

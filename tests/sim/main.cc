@@ -108,6 +108,7 @@ constexpr std::pair<const char*, Contest::Kind> kContests[] = {
     {"boards", Contest::Kind::kBoard},
     {"visitors", Contest::Kind::kVisitors},
     {"serial", Contest::Kind::kSerial},
+    {"bank", Contest::Kind::kBank},
 };
 
 /// Of a list that commas part; none of an empty one. False where a word names no clients.

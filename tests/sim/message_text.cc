@@ -6,6 +6,8 @@ namespace kindred::sim {
 
 namespace {
 
+constexpr uint64_t kShort = 100'000;  // long ids are shown modulo this
+
 /// Fields that are zero are left out.
 template <typename Number>
 std::string field(const std::string& name, Number value) {
@@ -24,9 +26,37 @@ std::string entries_text(const std::vector<SharedEntry>& entries) {
   return line;
 }
 
-struct MessageText {
-  static constexpr uint64_t kShort = 100'000;  // long ids are shown modulo this
+std::string effects_text(const std::vector<KeyEffect>& effects) {
+  std::string line;
+  for (const KeyEffect& effect : effects) {
+    line += " [" + std::string(effect.key.ref().key) + " " + text(effect.highest) +
+            (effect.through.is_zero() ? "]" : " delta]");
+  }
+  return line;
+}
 
+std::string transaction_text(const TransactionId& id) {
+  return " T" + std::to_string(id.home) + "." + std::to_string(id.number % kShort);
+}
+
+std::string step_text(const TransactionStep& step) {
+  constexpr const char* kKinds[] = {" lock",   " run",   " prepare", " validate",
+                                    " commit", " abort", " inquire", " wound"};
+  std::string line = kKinds[static_cast<size_t>(step.kind)] + transaction_text(step.transaction) +
+                     field("number", step.number) + field("incarnation", step.incarnation % kShort);
+  for (const KeyHolder& key : step.keys) {
+    line += " " + std::string(key.ref().key);
+  }
+  return line + effects_text(step.effects);
+}
+
+std::string step_text(const StepReply& reply) {
+  constexpr const char* kStatuses[] = {" ok", " aborted", " committed"};
+  return kStatuses[static_cast<size_t>(reply.status)] +
+         field("incarnation", reply.incarnation % kShort);
+}
+
+struct MessageText {
   std::string operator()(const Heartbeat& body) const {
     return "Heartbeat" + field("reply", body.is_reply);
   }
@@ -61,13 +91,15 @@ struct MessageText {
   std::string operator()(const ExecuteRequest& body) const {
     return "Execute " + text(Dot{body.id.sequence, body.id.source}) + field("term", body.term) +
            field("attempt", body.attempt) + field("purpose", body.purpose) +
-           field("doubt", body.is_in_doubt) + field("ordered", body.after != 0) + " " +
-           std::string(body.operation ? body.operation->operation.key.key : "query");
+           field("doubt", body.is_in_doubt) + field("ordered", body.after != 0) +
+           field("query", body.is_query()) + (body.step ? step_text(*body.step) : "") +
+           (body.operation ? " " + std::string(body.operation->operation.key.key) : "");
   }
   std::string operator()(const ExecuteReply& body) const {
     return "ExecuteReply " + text(Dot{body.id.sequence, body.id.source}) +
            field("attempt", body.attempt) + field("status", body.status) +
-           (body.outcome ? field("code", body.outcome->code) : "");
+           (body.outcome ? field("code", body.outcome->code) : "") +
+           (body.step ? step_text(*body.step) : "");
   }
   std::string operator()(const LeaderMessage& message) const {
     return "p" + std::to_string(message.partition) + " " + std::visit(*this, *message.body) +
@@ -103,11 +135,22 @@ std::string describe(const Message& message) {
   return std::visit(MessageText{}, message);
 }
 
+std::string describe(const StepMail& mail) {
+  return "p" + std::to_string(mail.from) + " -> p" + std::to_string(mail.to) +
+         field("call", mail.call % kShort) + " " + std::visit(MessageText{}, mail.content);
+}
+
 std::string describe(const LogEntry& entry) {
-  std::string line = field("entry", entry.position);
-  for (const KeyEffect& effect : entry.effects) {
-    line += " [" + std::string(effect.key.ref().key) + " " + text(effect.highest) +
-            (effect.through.is_zero() ? "]" : " delta]");
+  std::string line = field("entry", entry.position) + effects_text(entry.effects);
+  for (const PrepareRecord& record : entry.prepared) {
+    line +=
+        " {prepared" + transaction_text(record.transaction) + effects_text(record.effects) + "}";
+  }
+  for (const TransactionId& id : entry.resolved) {
+    line += " {resolved" + transaction_text(id) + "}";
+  }
+  for (const DecisionRecord& record : entry.decisions) {
+    line += " {decided" + transaction_text(record.transaction) + "}";
   }
   return line;
 }

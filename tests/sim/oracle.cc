@@ -183,6 +183,9 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
   record.dot = dot;
   record.modify = cause.modify;
   record.is_logged = cause.is_logged;
+  if (cause.is_prepared) {
+    history.prepared[dot.actor] = with(history.prepared[dot.actor], number);
+  }
   if (cause.put != kNone) {
     record.is_put = true;
     record.past = writes_[cause.put].past;
@@ -234,6 +237,7 @@ Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const 
 Knowledge Oracle::logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause) {
   // The store may have taken writes between the execution and the entry. They are not in its past.
   cause.is_logged = true;
+  cause.met = join(cause.met, keys_[key].prepared[actor]);
   if (key < plan_.common_keys()) {
     cause.met = with_covered(key, nullptr, cause.met, effect.context);
   }

@@ -78,6 +78,7 @@ struct StoreCause {
   Knowledge met;                   // held before, and brought by this step
   Knowledge shown_before;          // the siblings that the copy held before
   bool is_logged = false;          // the state is an effect in a new log entry
+  bool is_prepared = false;        // the effect is in a prepare record
 };
 
 /// A read that is being judged.
@@ -199,8 +200,10 @@ class Oracle {
     std::unordered_map<std::string, uint32_t> by_value;  // value -> write
     std::vector<uint32_t> writes;
     std::unordered_map<std::string, Knowledge> effects;  // by their bytes
-    Dot reaped_floor;                                    // the highest that went with a tombstone
-    Knowledge reaped_dots;                               // versions that went as they had expired
+    /// The dots in prepare records. Later writes of their actor cover them, even if they aborted.
+    std::map<ActorId, Knowledge> prepared;
+    Dot reaped_floor;                 // the highest that went with a tombstone
+    Knowledge reaped_dots;            // versions that went as they had expired
     Knowledge reaped_met;             // by copies that let go, whose nodes may have left since
     uint64_t newest_register_us = 0;  // latest beginning of an acknowledged register write
     uint32_t newest_register = kNone;

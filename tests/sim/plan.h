@@ -39,6 +39,7 @@ struct Contest {
     kBoard,     // a sorted set whose scores change
     kVisitors,  // a HyperLogLog
     kSerial,    // numbers and a list in one partition, checked for strict serializability
+    kBank,      // strings and lists in several partitions, checked likewise
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;

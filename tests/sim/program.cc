@@ -32,6 +32,9 @@ ProgramRun::ProgramRun(SimNode& node, const Operation& request)
   for (const Program::Step& step : program_.steps) {
     if (!step.compute) {
       declared_.push_back(full_key(step.operation.key));
+      if (declared_.back().partition != partition_) {
+        node.cluster().note_cross_partition();
+      }
     }
   }
 }
@@ -44,39 +47,55 @@ KeyRef ProgramRun::full_key(const KeyRef& name) const {
 }
 
 /// Like the server's procedures, a program rolls back unless its keys are known to have migrated.
-bool ProgramRun::is_migrating(const KeyRef& key) const {
+bool ProgramRun::is_migrating(const KeyRef& name) const {
+  const KeyRef key = full_key(name);
   const KeyLayout layout(node_.shard_of_partition(partition_).shard().cluster());
-  return layout.moves(0, program_.steps.front().operation.key.key) &&
-         !(layout.is_being_carried(0) && key.hash == routed_hash_);
+  return layout.moves(0, name.key) &&
+         !(layout.is_being_carried(0) &&
+           (key.hash == routed_hash_ || node_.routing()->has_migrated(key)));
 }
 
 Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
   Probes& probes = node_.cluster().probes();
+  const uint64_t now_us = node_.cluster().queue().now_us();
+  if (now_us < suspended_until_us_) {
+    return Status::kSuspended;
+  }
   while (outcomes_.size() < program_.steps.size()) {
     const Program::Step& step = program_.steps[outcomes_.size()];
     Operation operation = step.operation;
     if (step.compute && !step.compute(outcomes_, &operation)) {
       break;
     }
-    operation.key = full_key(operation.key);
     if (is_migrating(operation.key)) {
       return finish(Status::kRollback, outcome);
     }
-    const ProcedureKeys::Access access = keys.open(operation.key);
-    if (access == ProcedureKeys::Access::kLoading) {
+    operation.key = full_key(operation.key);
+    if (!keys.open(operation.key)) {
       probes.add("procedure_waited");
+      if (operation.key.partition != partition_) {
+        node_.cluster().note_cross_partition();
+      }
       return Status::kWaitsForKeys;
     }
-    if (access == ProcedureKeys::Access::kOutside ||
-        (step.fingerprint && *step.fingerprint != keys.fingerprint(operation.key))) {
+    if (step.fingerprint && *step.fingerprint != keys.fingerprint(operation.key)) {
       return finish(Status::kRollback, outcome);
+    }
+    if (!keys.precompute(operation)) {
+      probes.add("procedure_ran_remotely");
+      return Status::kWaitsForKeys;
     }
     probes.add("procedure_watched", step.fingerprint ? 1 : 0);
     outcomes_.push_back(keys.run(operation));
     if (outcomes_.back().code != OutcomeCode::kOk) {
       node_.cluster().oracle().fail("a step of a procedure failed");
     }
+    if (step.may_retry && node_.cluster().prng(Chance::kThreads).one_in(2)) {
+      probes.add("procedure_retried");
+      return Status::kRetry;
+    }
     if (step.suspend_us != 0) {
+      suspended_until_us_ = now_us + step.suspend_us;
       probes.add("procedure_suspended");
       node_.cluster().note_pause(step.suspend_us);
       node_.later(step.suspend_us, [&node = node_, partition = partition_] {

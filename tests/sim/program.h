@@ -23,6 +23,7 @@ struct Program {
     /// WATCH: the program is rolled back unless the key has this fingerprint.
     std::optional<uint64_t> fingerprint = {};
     uint64_t suspend_us = 0;  // after the operation
+    bool may_retry = false;   // every second attempt returns kRetry after the operation
   };
   std::vector<Step> steps;
   bool rolls_back = false;
@@ -43,7 +44,7 @@ class ProgramRun final : public Procedure {
 
  private:
   KeyRef full_key(const KeyRef& name) const;
-  bool is_migrating(const KeyRef& key) const;
+  bool is_migrating(const KeyRef& name) const;
   Status finish(Status status, Outcome* outcome) const;
 
   SimNode& node_;
@@ -52,6 +53,7 @@ class ProgramRun final : public Procedure {
   const uint64_t routed_hash_;  // of the key that the router has migrated
   std::vector<KeyRef> declared_;
   std::vector<Outcome> outcomes_;
+  uint64_t suspended_until_us_ = 0;
 };
 
 }  // namespace kindred::sim

@@ -26,6 +26,9 @@ class SimRouting final : private RoutePorts, private RegrouperPorts {
   void set_cluster(const std::shared_ptr<const ClusterDocument>& document);
   void set_alive(NodeId member, bool is_up);
   void submit(ClientToken token, const Operation& operation);
+  bool has_migrated(const KeyRef& key) {
+    return router_.carrier().has_carried(std::string(key.key));
+  }
   bool is_idle() { return regrouper_.is_idle(); }
   /// True where it is the carrier's, and no client's.
   [[nodiscard]] bool takes_answer(ClientToken token, Outcome& outcome);

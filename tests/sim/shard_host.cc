@@ -539,23 +539,6 @@ void ShardHost::quarantine(const KeyRef& key) {
   }
 }
 
-void ShardHost::send(NodeId to, const Message& message) {
-  Ghost ghost = ghost_of(to, message);
-  if (!builder_.append(message)) {
-    cluster_.oracle().fail("a message can't be sent");
-    return;
-  }
-  if (const std::string line = cluster_.trace().on() ? describe(message) : ""; !line.empty()) {
-    trace("-> " + node_.name_of(to) + " " + line);
-  }
-  // Links deliver at most once. Only messages that carry an operation depend on that.
-  const auto* led = std::get_if<LeaderMessage>(&message);
-  const auto* request = led == nullptr ? nullptr : std::get_if<ExecuteRequest>(led->body);
-  const bool may_repeat = !std::holds_alternative<PassOn>(message) &&
-                          (request == nullptr || request->operation == nullptr);
-  node_.send_data(to, builder_.finish(node_.origin()), std::move(ghost), may_repeat);
-}
-
 void ShardHost::document_wanted(NodeId holder) {
   node_.want_document(holder);
 }

@@ -74,6 +74,7 @@ class ShardHost final : public ShardPorts {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
+  void post(StepMail mail) override;
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void reply_repair(RepairToken token, const RepairReport& report) override;
@@ -123,6 +124,7 @@ class ShardHost final : public ShardPorts {
   Knowledge read_by_step(uint32_t key) const;
   Knowledge answer_met(uint32_t key, const CausalContext& shown);
   Ghost ghost_of(NodeId to, const Message& message);
+  Knowledge note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared);
   KeysMet note_entry(const LogEntry& entry);
   void note_entries(const Message& message);
   void trace(const std::string& text);

@@ -1,6 +1,7 @@
 // Who has met which event of a key, followed from hand to hand: what the oracle judges contexts by.
 #include "replication/core/op_table.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/message_text.h"
 #include "tests/sim/shard_host.h"
 
 namespace kindred::sim {
@@ -119,28 +120,39 @@ Knowledge ShardHost::answer_met(uint32_t key, const CausalContext& shown) {
                                         join(leaders_met_[key], loadable_met_[key]), shown);
 }
 
-/// Returns the events that the entry's effects carry. Its leader is always the first to get here.
+/// Returns the events that the effect carries. The leader that logs it is always the first to get
+/// here. A prepared effect has that leader's actor and past, even if a coordinator computed it.
+Knowledge ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared) {
+  Knowledge& met = cluster_.oracle().events_of(key, effect);
+  if (met == nullptr && cluster_.plan().keys[key] != KeyClass::kRegrouped) {
+    State state;
+    if (!decode(effect.key.ref(), effect.record.bytes(), &state)) {
+      cluster_.oracle().fail("a log entry holds an effect that cannot be decoded");
+    }
+    if (!effect.through.is_zero()) {
+      state.context.raise(effect.through.actor, effect.through.stamp);
+    }
+    StoreCause cause;
+    cause.met = join(join(held(key), loadable_met_[key]), logged_met_[key]);
+    cause.shown_before = shown(key, /*by_hints=*/false);
+    cause.is_prepared = is_prepared;
+    met = cluster_.oracle().logged(
+        key, state, log_actor_of(shard_.copies().at(key_at(key).partition).actor), cause);
+  }
+  logged_met_[key] = join(logged_met_[key], met);
+  return met;
+}
+
 ShardHost::KeysMet ShardHost::note_entry(const LogEntry& entry) {
   KeysMet all;
   for (const KeyEffect& effect : entry.effects) {
     const uint32_t key = cluster_.key_index(effect.key.ref());
-    Knowledge& met = cluster_.oracle().events_of(key, effect);
-    if (met == nullptr) {
-      State state;
-      if (!decode(effect.key.ref(), effect.record.bytes(), &state)) {
-        cluster_.oracle().fail("a log entry holds an effect that cannot be decoded");
-      }
-      if (!effect.through.is_zero()) {
-        state.context.raise(effect.through.actor, effect.through.stamp);
-      }
-      StoreCause cause;
-      cause.met = join(join(held(key), loadable_met_[key]), logged_met_[key]);
-      cause.shown_before = shown(key, /*by_hints=*/false);
-      met = cluster_.oracle().logged(
-          key, state, log_actor_of(shard_.copies().at(key_at(key).partition).actor), cause);
+    all.emplace_back(key, note_effect(key, effect, /*is_prepared=*/false));
+  }
+  for (const PrepareRecord& record : entry.prepared) {
+    for (const KeyEffect& effect : record.effects) {
+      note_effect(cluster_.key_index(effect.key.ref()), effect, /*is_prepared=*/true);
     }
-    logged_met_[key] = join(logged_met_[key], met);
-    all.emplace_back(key, met);
   }
   return all;
 }
@@ -157,6 +169,41 @@ void ShardHost::note_entries(const Message& message) {
         },
         *led->body);
   }
+}
+
+void ShardHost::send(NodeId to, const Message& message) {
+  Ghost ghost = ghost_of(to, message);
+  if (!builder_.append(message)) {
+    cluster_.oracle().fail("a message can't be sent");
+    return;
+  }
+  if (const std::string line = cluster_.trace().on() ? describe(message) : ""; !line.empty()) {
+    trace("-> " + node_.name_of(to) + " " + line);
+  }
+  // Links deliver at most once. Only messages that carry a client's operation depend on that.
+  const auto* led = std::get_if<LeaderMessage>(&message);
+  const auto* request = led == nullptr ? nullptr : std::get_if<ExecuteRequest>(led->body);
+  const bool may_repeat =
+      !std::holds_alternative<PassOn>(message) &&
+      (request == nullptr || request->operation == nullptr || request->step != nullptr);
+  node_.send_data(to, builder_.finish(node_.origin()), std::move(ghost), may_repeat);
+}
+
+/// Steps need no ghost: only the participant stores what the coordinator computes from its keys.
+void ShardHost::post(StepMail mail) {
+  const auto shard = static_cast<uint8_t>(node_.index_of_partition(mail.to));
+  if (shard == index_) {
+    cluster_.oracle().fail("a shard posts a step to itself");
+  }
+  if (cluster_.trace().on()) {
+    trace("posts " + describe(mail));
+  }
+  cluster_.probes().add("step_posted");
+  node_.post(shard, [&node = node_, mail = std::move(mail)] {
+    ShardHost& host = node.shard_of_partition(mail.to);
+    host.shard_.deliver(mail);
+    host.end();
+  });
 }
 
 void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost) {

@@ -6,6 +6,7 @@ import sys
 import arrows
 import draw_rooms
 import floors
+import guarantees
 import joined
 import links
 import packages
@@ -15,7 +16,7 @@ from tree import Tree
 
 RULES = (
     arrows.include_arrows, draw_rooms.rooms_are_drawn, floors.rooms_have_floors, links.index_is_whole, links.page_links,
-    joined.own_functions_differ, packages.package_list, rules.clockless_decisions,
+    guarantees.guarantees_are_tested, joined.own_functions_differ, packages.package_list, rules.clockless_decisions,
     rules.file_length, rules.machine_paths, rules.pragma_once, rules.retired_words,
     rules.sleeping_tests, rules.top_level, rules.unfinished, words.one_meaning,
 )

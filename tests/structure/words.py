@@ -12,7 +12,7 @@ FORMS = {
 }
 MEANINGS = {
     "round": "a reap round",
-    "step": "one call of a state machine",
+    "step": "one call of a state machine, or one message of a transaction",
     "whole": "a copy that lacks nothing",
     "together": "keys that are kept in one partition",
 }
@@ -28,8 +28,11 @@ HOMES = {
         (r"replication/(repair/anti_entropy|shard/)", r"[Ss]tep"),
         (r"replication/membership/swim", r"(begin|end)_step"),
         (r"server/node/", r"after_membership_step"),
+        (r"replication/(atomic|ports)/|protocol/peer/", r".*"),
+        (r"", r"StepMail|deliver_step|early_steps_"),
     ],
     "whole": [
+        (r"server/", r".*[Ww]hole_?[Ss]tore.*"),
         (r"", r"kWhole|kNotWhole|not_whole|(all_copies|is_source)_whole|whole_(copies|holder)"),
         (r"replication/membership/|server/node/node_membership", r"(is|set|all)_whole_?|kWholeFlag"),
         (r"replication/(coordinator/reads|ports/operation|repair/fill|replica/replica)"
@@ -38,7 +41,8 @@ HOMES = {
     ],
     "together": [
         (r"replication/keyspace/|protocol/record/node_file|server/commands/keyspaces", r".*"),
-        (r"server/", r"(lie|are)_together"),
+        (r"server/session/together_advisor", r".*"),
+        (r"server/", r"(lie|are)_together|TogetherAdvisor"),
     ],
 }
 NOT_OURS = {"memtable_whole_key_filtering"}  # RocksDB's

@@ -1,4 +1,4 @@
-// BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded | spread PREFIX
+// BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded | spread PREFIX [JOBS]
 const assert = require("node:assert/strict");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { rounds, run, until } = require("./rounds");
@@ -38,17 +38,21 @@ const roles = {
   async backlog(options) {
     const queue = new Queue("backlog", options);
     const add = (count, opts) => queue.addBulk(Array.from({ length: count }, () => ({ name: "plain", data: {}, opts })));
-    for (const empty of [() => queue.drain(), () => queue.clean(0, 0, "wait"), () => queue.obliterate()]) {
+    const ways = { drained: () => queue.drain(), cleaned: () => queue.clean(0, 0, "wait"), obliterated: () => queue.obliterate() };
+    for (const [name, empty] of Object.entries(ways)) {
       for (const count of [300, 1100]) {
         await add(count, { timestamp: Date.now() - 60000 });
         await empty();
         assert.equal(await queue.count(), 0);
       }
+      console.log(name);
     }
     await add(1100, { timestamp: Date.now() - 60000, delay: 1 });
+    console.log("delayed");
     const done = [];
     const work = async (job) => void done.push(job.id);
     for (let i = 0; i < 3; i++) new Worker("backlog", work, options).on("error", tell);
+    await until(() => done.length >= 550);
     await until(async () => (await queue.getCompletedCount()) === 1100);
     assert.equal(done.length, 1100);
   },
@@ -80,8 +84,8 @@ const roles = {
   },
 
   // Each node has a producer and a worker.
-  async spread({ prefix }) {
-    const JOBS = 4000;
+  async spread({ prefix }, count) {
+    const JOBS = Number(count);
     const nodes = process.env.REDIS_URLS.split(",").map((url) => ({ prefix, connection: { url } }));
     const [done, errors] = [[], []];
     const queues = nodes.map((options) => new Queue("spread", options));
@@ -108,4 +112,4 @@ const roles = {
   },
 };
 
-run((role, prefix) => roles[role]({ prefix, connection: { url: process.env.REDIS_URL } }));
+run((role, prefix, count) => roles[role]({ prefix, connection: { url: process.env.REDIS_URL } }, count));

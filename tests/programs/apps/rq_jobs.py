@@ -1,4 +1,4 @@
-"""rq: rq_jobs.py work | produce | depend."""
+"""rq: rq_jobs.py work | produce | batch | depend."""
 
 import os
 import sys
@@ -27,6 +27,11 @@ def main(role):
         rq.Worker([queue], connection=queue.connection).work()
     elif role == "produce":
         produce(enqueue, redis.RedisError)
+    elif role == "batch":
+        jobs = [queue.enqueue("rq_jobs.double", number) for number in range(10)]
+        wait_until(lambda: all(job.is_finished or job.is_failed for job in jobs), 60, "all jobs have ended")
+        assert [job.get_status() for job in jobs] == ["finished"] * 10
+        assert [job.return_value() for job in jobs] == list(range(0, 20, 2))
     else:
         first = queue.enqueue("rq_jobs.double", 1)
         second = queue.enqueue("rq_jobs.double", 2, depends_on=first)

@@ -79,7 +79,7 @@ TEST(CutWrites, LeaveWhatLooksFirstToThoseWhoSeeAQuorum) {
   EXPECT_FALSE(goes_on(kTypeSortedSet, What::kRemove, {"m"}));
   EXPECT_FALSE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kIfListExists));
   for (const What what :
-       {What::kPop, What::kSetAt, What::kInsertAt, What::kRemoveEqual, What::kTrim, What::kLend}) {
+       {What::kPop, What::kSetAt, What::kInsertAt, What::kRemoveEqual, What::kTrim}) {
     EXPECT_FALSE(goes_on(kTypeList, what, {"e", "f"}));
   }
   for (const uint64_t option :

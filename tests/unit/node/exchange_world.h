@@ -87,6 +87,7 @@ class Peer final : public ShardPorts {
     engine_.erase(stored);
   }
   void send(NodeId to, const Message& message) override;
+  void post(StepMail) override { ADD_FAILURE() << "the node has no other shard"; }
   void reply(ClientToken token, Outcome&& outcome) override {
     outcome.state.own();
     outcomes[token] = std::move(outcome);
@@ -225,13 +226,12 @@ class World {
     return peer(id).reports.at(tokens);
   }
 
-  /// A key of kPartition.
-  KeyRef key(uint64_t number) {
+  KeyRef key(uint64_t number, uint16_t partition = kPartition) {
     for (uint64_t i = 0;; ++i) {
       std::string& name = names[number];
       name = "k" + std::to_string(number) + (i == 0 ? "" : "-" + std::to_string(i));
       const KeyRef made = make_key(name, kPartitions);
-      if (made.partition == kPartition) {
+      if (made.partition == partition) {
         return made;
       }
     }

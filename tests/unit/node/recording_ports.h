@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdlib>
 #include <deque>
 #include <map>
 #include <set>
@@ -65,6 +66,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
+  void post(StepMail) override { std::abort(); }  // The node has no other shard.
   uint64_t moved_us(MessageId id) const override {
     const auto found = moved.find(id);
     return found != moved.end() ? found->second : 0;

@@ -63,57 +63,10 @@ class WaitsTest : public ::testing::Test {
     return all;
   }
 
-  /// A transaction of node 2 begins or ends, which may write all but the `older` first members.
-  void hold(uint64_t turn, AwaitPart part, int older = 0) {
-    Await said = wait(turn, part);
-    said.type = kTypeString;
-    said.seen = stamp_ms_from(node_.now, older - 11);
-    node_.shard().receive(2, said, node_.now);
-  }
-
   using Clients = std::vector<MessageId>;
   Node node_;
   MessageId last_write_ = 1000;
 };
-
-TEST_F(WaitsTest, ATransactionWakesOnceItHasEnded) {
-  node_.shard().await(wait(kOwnClient), node_.now);
-  hold(1, AwaitPart::kBegin);
-  replicate(members(1));
-  EXPECT_EQ(woken(), Clients{});
-  hold(1, AwaitPart::kEnd);
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-}
-
-TEST_F(WaitsTest, TransactionsThatOverlapHoldBackOnlyWhatIsNewerThanThey) {
-  node_.shard().await(wait(kOwnClient), node_.now);
-  node_.shard().receive(3, wait(kOthersClient), node_.now);
-  hold(1, AwaitPart::kBegin);
-  hold(2, AwaitPart::kBegin, /*older=*/1);
-  replicate(members(2));
-  EXPECT_EQ(woken(), Clients{});
-  hold(1, AwaitPart::kEnd);
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-}
-
-TEST_F(WaitsTest, AHoldEndsWithItsNode) {
-  node_.shard().await(wait(kOwnClient), node_.now);
-  hold(1, AwaitPart::kBegin);
-  replicate(members(1));
-  EXPECT_EQ(woken(), Clients{});
-  node_.shard().set_alive(2, false, node_.now);
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-}
-
-TEST_F(WaitsTest, AHoldWhoseEndIsLostRunsOut) {
-  node_.shard().await(wait(kOwnClient), node_.now);
-  hold(1, AwaitPart::kBegin);
-  replicate(members(1));
-  EXPECT_EQ(woken(), Clients{});
-  node_.pass_ms(WaitQueue::kSilenceUs / 1000);
-  node_.shard().await(wait(kOwnClient, AwaitPart::kStill), node_.now);
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-}
 
 TEST_F(WaitsTest, AWriteOfAnyOriginWakesWhoWaits) {
   node_.shard().await(wait(kOwnClient), node_.now);

@@ -47,7 +47,7 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
 
 TEST(FrameTest, GoldenBytes) {
   EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e4452454450a63d625a811c60a40202000007000000efcdab000000000045b8c6a10fdb09c2"
+            "4b494e4452454450d2cb37bcb9eeb8fc0302000007000000efcdab00000000008ab536b8f0f1e58f"
             "03000000000000007061796c6f6164");
 }
 

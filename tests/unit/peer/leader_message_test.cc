@@ -26,10 +26,18 @@ class LeaderMessageTest : public testing::Test {
     return {1, 2, 3, {4, 5}, 6,        ExecuteRequest::Purpose::kRepeatSet,        true,
             7, 8, 9, 10,     {11, 12}, std::make_shared<OwnedOperation>(operation)};
   }
+  static ExecuteRequest step(TransactionStep::Kind kind, const KeyEffect& change) {
+    ExecuteRequest request;
+    request.step = std::make_shared<TransactionStep>(
+        TransactionStep{kind, {1, 2}, 3, 4, {5, 6}, 7, 8, {change.key}, {change}});
+    return request;
+  }
   static std::vector<LeaderMessageBody> samples() {
     const SharedEntry entry = sample_entry();
-    const auto outcome = std::make_shared<Outcome>(failure(OutcomeCode::kNoRoomForRecord));
+    const auto outcome = std::make_shared<Outcome>(failure(OutcomeCode::kLocksLost));
     outcome->value = Value::copied("old");
+    const auto locked = std::make_shared<StepReply>(StepReply{
+        StepReply::Status::kCommitted, true, 1, {2, 3}, {{true, Value::copied("record"), 4, 5}}});
     return {Heartbeat{true},
             FindLeader{1, false, true},
             FindLeaderReply{FindLeaderReply::Status::kNoMajority, 1, 2, 3, {4, 5}},
@@ -48,6 +56,8 @@ class LeaderMessageTest : public testing::Test {
             AppendReply{1, AppendReply::Status::kUnable, true, false, true, 2, 6, 5, 4, 3},
             execute("k"),
             ExecuteRequest{},
+            step(TransactionStep::Kind::kWound, entry->effects[0]),
+            ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome, locked},
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome},
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kUnknown, nullptr},
             EpochMismatch{}};
@@ -74,7 +84,7 @@ TEST_F(LeaderMessageTest, GoldenHash) {
   for (const LeaderMessageBody& body : samples()) {
     all += bytes_of(wrap(body));
   }
-  EXPECT_EQ(hash64(all), 2295105929569749051U);
+  EXPECT_EQ(hash64(all), 8214258560477429448U);
 }
 
 TEST_F(LeaderMessageTest, DecodedBodiesOwnTheirBytes) {
@@ -111,14 +121,42 @@ TEST_F(LeaderMessageTest, EntriesMustContinueTheLog) {
 }
 
 TEST_F(LeaderMessageTest, EffectsMustBeSortedAndUnique) {
-  const auto entry = sample_entry();
-  entry->effects.push_back(sample_effect("{k}2", "record"));
-  std::ranges::sort(entry->effects, {}, [](const KeyEffect& one) { return one.key.hash(); });
-  EXPECT_TRUE(is_accepted(append({entry})));
-  std::ranges::reverse(entry->effects);
-  EXPECT_FALSE(is_accepted(append({entry})));
-  entry->effects[1] = entry->effects[0];
-  EXPECT_FALSE(is_accepted(append({entry})));
+  for (const bool is_prepared : {false, true}) {
+    const auto entry = sample_entry();
+    std::vector<KeyEffect>& effects = is_prepared ? entry->prepared[0].effects : entry->effects;
+    effects.push_back(sample_effect("{k}2", "record"));
+    std::ranges::sort(effects, {}, [](const KeyEffect& one) { return one.key.hash(); });
+    EXPECT_TRUE(is_accepted(append({entry})));
+    std::ranges::reverse(effects);
+    EXPECT_FALSE(is_accepted(append({entry})));
+    effects[1] = effects[0];
+    EXPECT_FALSE(is_accepted(append({entry})));
+  }
+}
+
+TEST_F(LeaderMessageTest, ARunStepMustHaveAnOperation) {
+  ExecuteRequest request = step(TransactionStep::Kind::kRun, sample_effect("k", ""));
+  EXPECT_FALSE(is_accepted(request));
+  request.operation = execute("k").operation;
+  EXPECT_TRUE(is_accepted(request));
+}
+
+TEST_F(LeaderMessageTest, LargeEffectsOfAStepAreNotCopied) {
+  trace_large_blocks();
+  const KeyEffect change = sample_effect("k", std::string(kLargeValueBytes, 'x'));
+  const LeaderMessageBody body = step(TransactionStep::Kind::kPrepare, change);
+  EXPECT_GT(message_bytes_max(wrap(body)), kLargeValueBytes);
+  EXPECT_TRUE(large_frame_of(wrap(body), {}).rest.at(0).shares_block_with(change.record));
+}
+
+TEST_F(LeaderMessageTest, AFetchKeepsItsLeaderlessFlag) {
+  Fetch fetch;
+  fetch.key = make_key("k", kSamplePartitions);
+  fetch.is_leaderless = true;
+  const std::string bytes = bytes_of(Message(fetch));
+  const Message* decoded = decode(bytes);
+  ASSERT_NE(decoded, nullptr);
+  EXPECT_TRUE(std::get<Fetch>(*decoded).is_leaderless);
 }
 
 TEST_F(LeaderMessageTest, KeysMustBeInThePartitionsSlots) {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <boost/algorithm/hex.hpp>
 #include <string>
 
 #include "protocol/record/hash.h"
@@ -19,7 +20,30 @@ State log_state(SharedEntry entry) {
 TEST(LogRecord, GoldenHash) {
   std::string bytes;
   encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
-  EXPECT_EQ(hash64(bytes), 5382228633897238281U);
+  EXPECT_EQ(hash64(bytes), 16989816599877491521U);
+}
+
+TEST(LogRecord, ReadsFormat3) {
+  const std::string bytes = boost::algorithm::unhex(
+      std::string("03010000000000000003000000000000001600000000000000150000000000000002000000000000"
+                  "00040000000000000017000000000000001800000000000000030000000000000005000000000000"
+                  "00020000000000000001010000001d88da4f70e321a9cd1d010000006b0b000000000000000c0000"
+                  "00000000000d000000000000000e000000000000000f00000000000000060000007265636f726401"
+                  "00000010000000000000001100000000000000050000007265706c79120000000000000001000000"
+                  "13000000000000001400000000000000"));
+  State state = log_state(nullptr);
+  state.siblings[0].value = Value::borrowed(bytes);
+  std::string stored;
+  encode_record(KeyRef{}, state, &stored);
+  ASSERT_EQ(hash64(stored), 5382228633897238281U) << "the golden hash of format 3";
+  const auto record = decode_log_record(state);
+  ASSERT_TRUE(record);
+
+  const auto expected = sample_entry();
+  expected->prepared.clear();
+  expected->resolved.clear();
+  expected->decisions.clear();
+  EXPECT_TRUE(encode_log_record(*record) == log_state(expected));
 }
 
 TEST(LogRecord, SurvivesStorageAndOwnsItsValues) {
@@ -41,6 +65,7 @@ TEST(LogRecord, SharesLargeEffectsAndRequiresThem) {
   const auto entry = sample_entry(std::string(kLargeValueBytes, 'l'));
   State state = log_state(entry);
   EXPECT_TRUE(state.siblings[0].value.shares_block_with(entry->effects[0].record));
+  EXPECT_TRUE(state.siblings[1].value.shares_block_with(entry->prepared[0].effects[0].record));
   state.siblings.erase(state.siblings.begin());
   EXPECT_FALSE(decode_log_record(state));
 }
@@ -49,8 +74,9 @@ TEST(LogRecord, RefusesProposalsAndMalformedRecords) {
   EXPECT_FALSE(decode_log_record(State{}));
   State state = log_state(sample_entry());
   const std::string bytes(state.siblings[0].value.bytes());
-  for (const std::string& other : {'\1' + bytes.substr(1), '\2' + bytes.substr(1), bytes + 'x',
-                                   bytes.substr(0, bytes.size() - 1)}) {
+  for (const std::string& other :
+       {'\1' + bytes.substr(1), '\2' + bytes.substr(1), '\3' + bytes.substr(1),
+        '\5' + bytes.substr(1), bytes + 'x', bytes.substr(0, bytes.size() - 1)}) {
     state.siblings[0].value = Value::borrowed(other);
     EXPECT_FALSE(decode_log_record(state));
   }

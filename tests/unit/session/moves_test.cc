@@ -4,10 +4,9 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "replication/types/element_request.h"
+#include "server/session/procedure_messages.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
-
-// What commands on several keys ask of the node, one step after another.
 
 namespace kindred {
 namespace {
@@ -22,36 +21,18 @@ class MovesTest : public testing::Test {
     outcome.needed = 2;
     worker_.service().answer(index, std::move(outcome));
   }
-  void answer_applied(size_t index, bool applied, Dot dot) {
+  /// Answers the latest procedure with the reply of its command.
+  void answer_procedure(std::string_view reply) {
+    ProcedureResult result;
+    result.commands.push_back({Value::copied(reply)});
     Outcome outcome;
-    outcome.applied = applied;
-    outcome.dot = dot;
-    worker_.service().answer(index, std::move(outcome));
+    encode_procedure_result(result, &outcome);
+    worker_.service().answer(asked().size() - 1, std::move(outcome));
   }
 
   Worker<ScriptedService> worker_;
   Session& session_ = worker_.connect();
 };
-
-TEST_F(MovesTest, RenameWritesTheNewKeyAndRemovesWhatItRead) {
-  ask("RENAME a b");
-  ASSERT_EQ(asked().size(), 1U);
-  EXPECT_EQ(asked()[0].key, "a");
-  EXPECT_TRUE(asked()[0].operation.has_flag(op_flag::kWantState));
-  worker_.service().answer_value(0, "v");
-  ASSERT_EQ(asked().size(), 2U);
-  EXPECT_EQ(asked()[1].key, "b");
-  EXPECT_EQ(asked()[1].value, "v");
-  EXPECT_EQ(asked()[1].operation.kind, OpKind::kSet);
-  worker_.service().answer(1);
-  ASSERT_EQ(asked().size(), 3U);
-  EXPECT_EQ(asked()[2].key, "a");
-  EXPECT_EQ(asked()[2].operation.kind, OpKind::kRemove);
-  EXPECT_FALSE(asked()[2].operation.context.covered.empty());
-  EXPECT_EQ(sent(session_), "");
-  worker_.service().answer(2);
-  EXPECT_EQ(sent(session_), "+OK\r\n");
-}
 
 TEST_F(MovesTest, MsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
   ask("MSET a 1 b 2 a 3");
@@ -61,75 +42,51 @@ TEST_F(MovesTest, MsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
   EXPECT_EQ(asked()[2].value, "3");
 }
 
-TEST_F(MovesTest, RenameThatMissesItsRemovalIsOfUnknownOutcome) {
-  ask("RENAME a b");
-  worker_.service().answer_value(0, "v");
-  worker_.service().answer(1);
-  answer_failed(2, OutcomeCode::kNoReplicas);
-  EXPECT_TRUE(sent(session_).starts_with("-NOQUORUM write "));
+TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
+  for (const std::string_view command :
+       {"RENAME a b", "RENAMENX a b", "COPY a b", "MOVE a 1", "SMOVE a b x", "RPOPLPUSH a b",
+        "LMOVE a a LEFT RIGHT", "BRPOPLPUSH a b 0", "MSETNX a 1 b 2", "BITOP OR a b c",
+        "PFMERGE a b", "SORT a STORE b", "SUNIONSTORE a b c", "ZINTERSTORE a 2 b c",
+        "ZRANGESTORE a b 0 -1", "GEORADIUS a 0 0 1 km STORE b",
+        "GEOSEARCHSTORE a b FROMLONLAT 0 0 BYRADIUS 1 km"}) {
+    SCOPED_TRACE(command);
+    const size_t index = asked().size();
+    ask(command);
+    ASSERT_EQ(asked().size(), index + 1);
+    EXPECT_EQ(asked()[index].operation.modification, Modification::kProcedure);
+    answer_failed(index, OutcomeCode::kNoReplicas);
+    worker_.hub().resume();
+    EXPECT_TRUE(sent(session_).starts_with("-NOREPLICAS "));
+    EXPECT_EQ(asked().size(), index + 1);
+  }
 }
 
-TEST_F(MovesTest, RenameThatCannotWriteAppliedNothing) {
-  ask("RENAME a b");
-  worker_.service().answer_value(0, "v");
-  answer_failed(1, OutcomeCode::kNoReplicas);
-  EXPECT_TRUE(sent(session_).starts_with("-NOREPLICAS write needs "));
-}
-
-TEST_F(MovesTest, NothingElseOfTheConnectionRunsBetweenTheSteps) {
-  ask("RENAME a b");
-  session_.process();
-  const std::string rest = line("GET b");
-  worker_.service().answer_value(0, "v");
-  worker_.service().answer(1);
-  EXPECT_FALSE(session_.wants_read());
-  worker_.service().answer(2);
-  worker_.hub().resume();
-  receive(session_, rest);
-  EXPECT_EQ(asked().size(), 4U);
-}
-
-TEST_F(MovesTest, MsetnxTakesBackWhatItSetWhereAKeyTurnsUp) {
-  ask("MSETNX a 1 b 2");
+TEST_F(MovesTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
+  const auto wake = [this] {
+    session_.tell_waiter([](Waiter& waiter, Call& call) { waiter.woken(call, 0); });
+  };
+  ask("BRPOPLPUSH a b 0");
+  answer_procedure("$-1\r\n");
+  wake();
   ASSERT_EQ(asked().size(), 2U);
-  worker_.service().answer(0);
-  worker_.service().answer(1);
+  EXPECT_EQ(asked()[1].key, "a");
+  answer_failed(1, OutcomeCode::kKeyInDoubt);
+  wake();
+  answer_procedure("-WRONGTYPE\r\n");
   ASSERT_EQ(asked().size(), 4U);
-  EXPECT_TRUE(asked()[2].operation.has_flag(op_flag::kIfAbsent));
-  const Dot dot{stamp_at_ms(5), 7};
-  answer_applied(2, true, dot);
-  answer_applied(3, false, {});
-  ASSERT_EQ(asked().size(), 5U);
-  EXPECT_EQ(asked()[4].key, asked()[2].key);
-  EXPECT_EQ(asked()[4].operation.kind, OpKind::kRemove);
-  EXPECT_TRUE(asked()[4].operation.context.covered.covers(dot));
-  worker_.service().answer(4);
-  EXPECT_EQ(sent(session_), ":0\r\n");
-}
-
-TEST_F(MovesTest, MsetnxOfWhichAWriteFailedIsOfUnknownOutcome) {
-  ask("MSETNX a 1 b 2");
-  worker_.service().answer(0);
-  worker_.service().answer(1);
-  answer_applied(2, true, {stamp_at_ms(5), 7});
-  answer_failed(3, OutcomeCode::kNoReplicas);
-  EXPECT_TRUE(sent(session_).starts_with("-NOQUORUM write "));
-}
-
-TEST_F(MovesTest, BitopReadsItsSourcesSideBySide) {
-  ask("BITOP OR to a b");
-  ASSERT_EQ(asked().size(), 2U);
-  worker_.service().answer_value(1, "\x0f");
-  EXPECT_EQ(asked().size(), 2U);
-  worker_.service().answer_value(0, "\xf0\x01");
-  ASSERT_EQ(asked().size(), 3U);
-  EXPECT_EQ(asked()[2].key, "to");
-  EXPECT_EQ(asked()[2].value, "\xff\x01");
-  worker_.service().answer(2);
-  EXPECT_EQ(sent(session_), ":2\r\n");
+  answer_failed(3, OutcomeCode::kWrongType);  // the source, not the destination, has the wrong type
+  wake();
+  answer_procedure("$1\r\nx\r\n");
+  EXPECT_EQ(sent(session_), "$1\r\nx\r\n");
 }
 
 class OkMovesTest : public OkTest {};
+
+TEST_F(OkMovesTest, MsetnxSetsAllKeysOrNone) {
+  EXPECT_EQ(say(session_, "MSETNX a 1 b 2 a 3"), ":1\r\n");
+  EXPECT_EQ(say(session_, "MSETNX c 4 b 5"), ":0\r\n");
+  EXPECT_EQ(say(session_, "MGET a b c"), "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$-1\r\n");
+}
 
 TEST_F(OkMovesTest, RestoreMakesWhatDumpToldAgain) {
   say(session_, "SET a some-value");

@@ -17,6 +17,14 @@ std::string incr_script(const std::string& key, const std::string& first = "") {
   return request({"EVAL", first + " return redis.call('INCR', KEYS[1])", "1", key});
 }
 
+std::string multi_of(std::initializer_list<std::string_view> commands) {
+  std::string bytes = line("MULTI");
+  for (const std::string_view command : commands) {
+    bytes += line(command);
+  }
+  return bytes + line("EXEC");
+}
+
 class ScriptsTest : public testing::Test {
  protected:
   std::vector<ScriptedService::Asked>& asked() { return worker_.service().asked(); }
@@ -72,17 +80,93 @@ TEST_F(ScriptsTest, OtherPartitionsWaitUnlessTheScriptHasUsedOnlyDeclaredKeys) {
 }
 
 TEST_F(ScriptsTest, LaterCommandsDoNotPassAScriptThatIsRolledBack) {
-  EXPECT_EQ(run(incr_script("a", "redis.call('INCR', 'a') redis.call('SET', 'b', 'x')") +
-                line("INCR a") + incr_script("a") + line("GET b")),
-            ":2\r\n:3\r\n:4\r\n$1\r\nx\r\n");
-  EXPECT_EQ(worker_.hub().stats().scripts_not_isolated, 1U);
+  receive(session_, line("SET b 1") +
+                        incr_script("a", "redis.call('INCR', 'a') redis.call('INCR', 'b')") +
+                        line("INCR a") + incr_script("a") + line("GET b"));
+  std::swap(asked()[0], asked()[1]);  // the script arrives before the SET of its computed key
+  EXPECT_EQ(serve_all(), "+OK\r\n:2\r\n:3\r\n:4\r\n$1\r\n2\r\n");
+  EXPECT_EQ(worker_.hub().stats().of(CommandId::kIncr).calls, 5U);
   EXPECT_EQ(worker_.hub().stats().error_replies, 0U);
 }
 
 TEST_F(ScriptsTest, APipelinedTransactionFallsBackInOrder) {
-  EXPECT_THAT(run(line("MULTI") + line("INCR a") + incr_script("a", "redis.call('GET', 'b')") +
-                  line("EXEC") + line("MULTI") + line("INCR a") + line("EXEC")),
-              testing::EndsWith("*2\r\n:1\r\n:2\r\n+OK\r\n+QUEUED\r\n*1\r\n:3\r\n"));
+  receive(session_, multi_of({"SET a 1", "SET b 1"}) + multi_of({"INCR a", "INCR b"}));
+  EXPECT_EQ(in_flight(), 1U);
+  fail_next(OutcomeCode::kKeyInDoubt);
+  EXPECT_THAT(serve_all(), testing::EndsWith("*2\r\n:2\r\n:2\r\n"));
+  EXPECT_EQ(worker_.hub().stats().exec_not_isolated, 1U);
+}
+
+TEST_F(ScriptsTest, OnlyTransactionsOfReadsAndMergeableWritesRunWithoutAMajority) {
+  const auto falls_back = [&](std::string_view command,
+                              OutcomeCode code = OutcomeCode::kNoReplicas) {
+    receive(session_, multi_of({"SET a 1", command}));
+    fail_next(code);
+    return serve_all().find("*2") != std::string::npos;
+  };
+  for (const char* command : {"SET b nx EX 5", "ZADD z CH 1 nx", "HDEL h f", "DEL b c", "GET b"}) {
+    EXPECT_TRUE(falls_back(command)) << command;
+  }
+  for (const char* command : {"SET b 1 NX", "ZADD z CH GT 1 m", "ZREM z m", "COPY a b", "INCR b"}) {
+    EXPECT_FALSE(falls_back(command)) << command;
+  }
+  EXPECT_FALSE(falls_back("SET b 1", OutcomeCode::kNoQuorumWrite));
+  worker_.settings().sloppy_quorum = false;
+  EXPECT_FALSE(falls_back("SET b 1"));
+}
+
+TEST_F(ScriptsTest, ProceduresOverlapIfTheyAreDisjointOrHaveTheSameHome) {
+  const std::tuple<const char*, const char*, size_t> cases[] = {
+      {"RENAME a b", "RENAME c d", 2}, {"RENAME a b", "RENAME a b", 2}, {"RENAME a b", "GET c", 2},
+      {"RENAME a b", "RENAME b a", 1}, {"RENAME a b", "RENAME c b", 1}, {"RENAME a b", "GET b", 1},
+      {"RENAME a b", "MGET c b", 1},   {"SET b 1", "RENAME a b", 1}};
+  for (const auto& [first, second, expected] : cases) {
+    receive(session_, line(first) + line(second));
+    EXPECT_EQ(in_flight(), expected) << first << ", " << second;
+    serve_all();
+    EXPECT_TRUE(session_.order().empty());
+  }
+}
+
+TEST_F(ScriptsTest, ASloppyReadAfterWatchMakesExecFail) {
+  run(line("WATCH a"));
+  receive(session_, line("GET a"));
+  Outcome sloppy;
+  sloppy.strict = false;
+  worker_.service().answer(served_++, sloppy);
+  EXPECT_THAT(run(multi_of({"SET a 1"})), testing::EndsWith("*-1\r\n"));
+}
+
+TEST_F(ScriptsTest, StrictOrderRunsOneCommandAtATime) {
+  worker_.settings().strict_pipeline_order = true;
+  receive(session_, line("SET a 1") + line("SET b 1") + incr_script("c"));
+  EXPECT_EQ(in_flight(), 1U);
+  EXPECT_EQ(serve_all(), "+OK\r\n+OK\r\n:1\r\n");
+}
+
+TEST_F(ScriptsTest, TheHomeIsThePartitionThatIsNamedMostOften) {
+  run(multi_of({"INCR a", "INCR b", "INCR b", "INCR c"}));
+  ASSERT_EQ(asked().size(), 1U);
+  EXPECT_EQ(asked()[0].key, "b");
+}
+
+TEST_F(ScriptsTest, ASegmentThatFailsReturnsItsErrorForEachCommand) {
+  receive(session_, multi_of({"SWAPDB 0 0", "INCR a", "INCR b"}));
+  fail_next(OutcomeCode::kLocksLost);
+  turn();
+  EXPECT_THAT(serve_all(), testing::ContainsRegex("3\r\n.OK\r\n(-TRYAGAIN[^\r]*\r\n){2}$"));
+}
+
+TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
+  ScriptRunner* last = nullptr;
+  while (ScriptRunner* const runner = worker_.hub().scripts().take_runner()) {
+    last = runner;
+  }
+  receive(session_, incr_script("a"));
+  worker_.service().serve(served_++);
+  EXPECT_EQ(sent(session_), "");
+  worker_.hub().scripts().give_back(last);
+  EXPECT_EQ(serve_all(), ":1\r\n");
 }
 
 TEST_F(ScriptsTest, ALongTextIsSentOnlyIfTheLeaderLacksIt) {
@@ -103,14 +187,18 @@ TEST_F(ScriptsTest, AScriptWithoutDeclaredKeysGoesToTheLeaderOfItsFirstKey) {
   EXPECT_EQ(asked()[0].key, "{t}a");
 }
 
-TEST_F(ScriptsTest, WithoutAMajorityOnlySingleCommandsFallBack) {
+TEST_F(ScriptsTest, WithoutAMajorityOnlyReadsAndPerKeyCommandsFallBack) {
   receive(session_, line("MSET {t}a 1 {t}b 2") + line("INCR {t}b"));
   fail_next(OutcomeCode::kNoReplicas);
   EXPECT_EQ(serve_all(), "+OK\r\n:3\r\n");
-  EXPECT_EQ(worker_.hub().stats().commands_not_isolated, 1U);
-  receive(session_, incr_script("a"));
+  receive(session_, line("SUNION a b"));
   fail_next(OutcomeCode::kNoReplicas);
-  EXPECT_THAT(serve_all(), StartsWith("-NOREPLICAS"));
+  EXPECT_EQ(serve_all(), "*0\r\n");
+  for (const std::string& bytes : {incr_script("a"), line("RENAME a b"), line("SORT a STORE b")}) {
+    receive(session_, bytes);
+    fail_next(OutcomeCode::kNoReplicas);
+    EXPECT_THAT(serve_all(), StartsWith("-NOREPLICAS"));
+  }
 }
 
 TEST_F(ScriptsTest, AWriteOfUnknownOutcomeIsNotRepeated) {
@@ -122,7 +210,8 @@ TEST_F(ScriptsTest, AWriteOfUnknownOutcomeIsNotRepeated) {
 
 TEST_F(ScriptsTest, MessagesArePublishedOnlyAfterTheCommit) {
   run(incr_script("a", "redis.call('PUBLISH', 'c', 'committed')"));
-  run(incr_script("a", "redis.call('PUBLISH', 'c', 'rerun') redis.call('GET', 'b')"));
+  run(line("GET b") +
+      incr_script("a", "redis.call('PUBLISH', 'c', 'rerun') redis.call('GET', 'b')"));
   EXPECT_THAT(worker_.service().spread_messages(), testing::ElementsAre("committed", "rerun"));
 }
 

@@ -9,6 +9,18 @@ namespace {
 class TransactionTest : public testing::Test {
  protected:
   size_t asked() { return worker_.service().asked().size(); }
+  /// Makes the queue run command by command, and forgets its procedure.
+  void roll_back() {
+    ASSERT_EQ(asked(), 1U);
+    ProcedureResult result;
+    result.status = ProcedureResult::Status::kFlushes;
+    Outcome outcome;
+    encode_procedure_result(result, &outcome);
+    worker_.service().answer(0, outcome);
+    worker_.service().asked().clear();
+    worker_.hub().begin_turn();
+    worker_.hub().resume();
+  }
   /// Of the workers, to the question that was asked last: how many clients heard a message.
   void answer_publish() {
     worker_.hub().keys_done(worker_.service().other_tokens().back(), {"0"});
@@ -23,9 +35,10 @@ class TransactionTest : public testing::Test {
   Session& session_ = worker_.connect();
 };
 
-TEST_F(TransactionTest, TheQueueIsSentLikeAPipeline) {
+TEST_F(TransactionTest, AQueueThatFallsBackIsSentLikeAPipeline) {
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("GET c") +
-                        line("EXEC") + line("SET d 3"));
+                        line("EXEC") + line("SET b 3"));
+  roll_back();
   EXPECT_EQ(sent(session_), "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n");
   ASSERT_EQ(asked(), 3U);
   answer(2);
@@ -33,7 +46,7 @@ TEST_F(TransactionTest, TheQueueIsSentLikeAPipeline) {
   EXPECT_EQ(sent(session_), "") << "replies keep the order of the queue";
   answer(0);
   ASSERT_EQ(asked(), 4U) << "what follows EXEC begins when it is through";
-  EXPECT_EQ(worker_.service().asked()[3].key, "d");
+  EXPECT_EQ(worker_.service().asked()[3].key, "b");
   answer(3);
   EXPECT_EQ(sent(session_), "+OK\r\n+OK\r\n$-1\r\n+OK\r\n");
 }
@@ -41,6 +54,7 @@ TEST_F(TransactionTest, TheQueueIsSentLikeAPipeline) {
 TEST_F(TransactionTest, CommandsThatShareAKeyKeepTheirOrder) {
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("INCR a") +
                         line("GET b") + line("MSET c 3 a 4") + line("EXEC"));
+  roll_back();
   std::string keys;
   for (const auto& operation : worker_.service().asked()) {
     keys += operation.key;
@@ -51,6 +65,7 @@ TEST_F(TransactionTest, CommandsThatShareAKeyKeepTheirOrder) {
 TEST_F(TransactionTest, WhatHasNoKeyWaitsForAllAndIsWaitedFor) {
   receive(session_, line("MULTI") + line("SET a 1") + line("PUBLISH news a") + line("SET b 2") +
                         line("DBSIZE") + line("SET c 3") + line("SPUBLISH news c") + line("EXEC"));
+  roll_back();
   EXPECT_EQ(asked(), 1U);
   EXPECT_EQ(worker_.service().spread_messages().size(), 0U) << "who hears of it may read the key";
   answer(0);
@@ -87,6 +102,7 @@ TEST_F(TransactionTest, ArgumentsOutliveTheRead) {
   receive(session_, line("MULTI") + line("SET a first"));
   receive(session_, line("SET b second"));
   receive(session_, line("EXEC"));
+  roll_back();
   answer(0);
   answer(1);
   EXPECT_EQ(worker_.service().asked()[0].value, "first");
@@ -101,6 +117,7 @@ class LongTransactionTest : public TransactionTest {
   void SetUp() override { worker_.settings().in_flight_max = kInFlight; }
   void begin(std::string_view queue) {
     receive(session_, line("MULTI") + std::string(queue) + line("EXEC"));
+    roll_back();
     ASSERT_EQ(asked(), kInFlight);
   }
   std::string sets(size_t count) {
@@ -170,6 +187,7 @@ TEST_F(LongTransactionTest, RepliesOfAClientOverItsLimitAreDropped) {
     queue += line("GET k0");
   }
   receive(session_, line("MULTI") + queue + line("SET last v") + line("EXEC"));
+  roll_back();
   const std::string value(50'000, 'v');
   size_t largest = 0;
   for (size_t i = 0; i < asked(); ++i) {
@@ -204,11 +222,7 @@ TEST_F(TransactionTest, AWriteOfSeveralStepsIsFinishedWithoutItsClient) {
   receive(session_, line("RENAME a b"));
   worker_.hub().close(session_.id());
   EXPECT_TRUE(worker_.hub().any_unfinished());
-  worker_.service().answer_value(0, "v");
-  answer(1);
-  ASSERT_EQ(asked(), 3U) << "else both names would stay";
-  EXPECT_EQ(worker_.service().asked()[2].operation.kind, OpKind::kRemove);
-  answer(2);
+  worker_.service().serve(0);
   EXPECT_FALSE(worker_.hub().any_unfinished());
   EXPECT_EQ(worker_.connect().id().index, 0U);
 }
@@ -244,6 +258,7 @@ TEST_F(TransactionTest, AClientThatIsGoneBeforeExecBeginsChangesNothing) {
 TEST_F(TransactionTest, AUserWhoseRulesChangeMeanwhileFinishesWhatHasBegun) {
   worker_.settings().in_flight_max = 1;
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 1") + line("EXEC"));
+  roll_back();
   auto users = std::make_shared<Users>(worker_.hub().users());
   User user = users->default_user();
   ASSERT_EQ(user.apply("-set"), RuleFlaw::kNone);

@@ -258,6 +258,48 @@ TEST_F(LikeRedisWatchTest, QueuesOfOnePartition) {
   compare(kOfOnePartition);
 }
 
+TEST_F(LikeRedisWatchTest, QueuesOfSeveralPartitions) {
+  std::string untagged(kOfOnePartition);
+  std::erase(untagged, '{');
+  compare(untagged);
+}
+
+TEST_F(LikeRedisWatchTest, WholeStoreCommandsSeeTheWritesBeforeThem) {
+  compare(R"(
+MSET old 1 retyped 2
+WATCH old
+MULTI
+DEL old retyped
+RANDOMKEY
+DBSIZE
+RPUSH retyped e
+KEYS *
+SADD new m
+SCAN 0 COUNT 100 TYPE list
+MOVE new 1
+DBSIZE
+SELECT 1
+RANDOMKEY
+SET b 1
+SWAPDB 0 1
+RENAME retyped c
+KEYS *
+FLUSHDB
+INCR a
+SELECT 0
+INCR b
+EXEC
+EVAL redis.call('DEL','b');return{redis.call('KEYS','*'),redis.call('DBSIZE')} 0
+WATCH a
+MULTI
+INCR a
+EVAL redis.call('FLUSHALL');redis.call('INCR','a');redis.call('RENAME','a','b') 0
+MGET a b
+EXEC
+)");
+  EXPECT_EQ(worker_.hub().stats().whole_store_not_isolated, 3U);
+}
+
 TEST_F(LikeRedisWatchTest, WatchedQueuesOfOnePartition) {
   const size_t exec = kOfOnePartition.find("EXEC");
   compare("WATCH {t}none\n" + std::string(kOfOnePartition.substr(0, exec + 4)) +
@@ -339,23 +381,6 @@ TEST_F(WatchTest, AnUnknownOutcomeIsTheWholeTransactions) {
   EXPECT_EQ(sent(session_), "+PONG\r\n");
 }
 
-TEST_F(WatchTest, WhatIsNotOfOnePartitionIsRefusedWhole) {
-  for (const std::string_view queued :
-       {"SET other 1", "MSET k 1 other 2", "RENAME k other", "FLUSHALL"}) {
-    watch("WATCH k");
-    const size_t before = asked().size();
-    receive(session_, line("MULTI") + line("SET k 1") + line(queued) + line("EXEC"));
-    const std::string said = sent(session_);
-    EXPECT_NE(said.find("-EXECABORT Transaction discarded"), std::string::npos) << queued << said;
-    EXPECT_EQ(asked().size(), before) << queued;
-    receive(session_, line("PING"));
-    EXPECT_EQ(sent(session_), "+PONG\r\n") << queued;
-  }
-  watch("WATCH k other");
-  receive(session_, line("MULTI") + line("SET k 1") + line("EXEC"));
-  EXPECT_NE(sent(session_).find("-EXECABORT"), std::string::npos);
-}
-
 TEST_F(WatchTest, KeysOfOnePartitionAreOneOperation) {
   watch("WATCH {t}a {t}b");
   receive(session_,
@@ -384,41 +409,22 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
   EXPECT_EQ(sent(session_), "+PONG\r\n");
 }
 
-TEST_F(WatchTest, WhatCannotRunAsOneIsSentLikeAPipeline) {
-  const std::string one_after_another[] = {
-      line("SET {t}a 1"), line("SET {t}a 1") + line("SET other 1"),
-      line("SET {t}a 1") + line("SCRIPT FLUSH") + line("EVAL return 1 {t}b"),
-      line("SET {t}a 1") + line("KEYS *") + line("SET {t}b 1")};
-  for (const std::string& queue : one_after_another) {
-    Session& session = worker_.connect();
-    const size_t before = asked().size();
-    receive(session, line("MULTI") + queue + line("EXEC"));
-    ASSERT_GT(asked().size(), before) << queue.substr(0, 100);
-    EXPECT_EQ(asked()[before].operation.kind, OpKind::kSet) << queue.substr(0, 100);
-  }
+TEST_F(WatchTest, AQueueThatCannotRunAtomicallyIsRefused) {
+  receive(session_, line("MULTI") + line("SET a 1") + line("SCRIPT FLUSH") +
+                        line("EVAL return 1 b") + line("EXEC"));
+  EXPECT_NE(sent(session_).find("-EXECABORT"), std::string::npos);
+  EXPECT_TRUE(asked().empty());
 }
 
-TEST_F(WatchTest, TooMuchToBeCopiedAtOnceIsCopiedInParts) {
-  Outcome too_much;
+TEST_F(WatchTest, AQueueThatTheLeaderRefusesDoesNotRunKeyByKey) {
+  Outcome refused;
   ProcedureResult result;
-  result.status = ProcedureResult::Status::kNotAtomic;
-  encode_procedure_result(result, &too_much);
-  receive(session_, line("MULTI") + line("APPEND {t}a 1") + line("SET {t}b 1") + line("EXEC"));
-  answer(too_much);
-  worker_.hub().begin_turn();
-  worker_.hub().resume();
-  ASSERT_EQ(asked().size(), 3U);
-  EXPECT_EQ(asked()[1].operation.modification, Modification::kAppend);
-  worker_.service().answer(1);
-  worker_.service().answer(2);
-  worker_.hub().resume();
-  static_cast<void>(sent(session_));
-  answered_ = asked().size();
-  watch("WATCH {t}a");
-  receive(session_, line("MULTI") + line("APPEND {t}a 1") + line("EXEC"));
-  answer(too_much);
-  worker_.hub().begin_turn();
-  EXPECT_NE(sent(session_).find("-EXECABORT"), std::string::npos);
+  result.refuse("ERR too large");
+  encode_procedure_result(result, &refused);
+  receive(session_, line("MULTI") + line("SET a 1") + line("SET b 1") + line("EXEC"));
+  answer(refused);
+  EXPECT_TRUE(sent(session_).ends_with("-ERR too large\r\n"));
+  EXPECT_EQ(asked().size(), 1U);
 }
 
 TEST_F(WatchTest, WhatTheUserMayNotRunIsNoPartOfIt) {
@@ -439,13 +445,13 @@ TEST_F(WatchTest, WhatTheUserMayNotRunIsNoPartOfIt) {
 
 TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
   watch("WATCH {t}0");
-  std::string command = "MSET";
+  std::string command = "DEL";
   for (size_t i = 0; i < KeyAccess::kKeysMax; ++i) {
-    command += " {t}" + std::to_string(i + 1) + " v";
+    command += " k";
   }
   receive(session_, line("MULTI") + line(command) + line("EXEC"));
   worker_.hub().begin_turn();
-  EXPECT_NE(sent(session_).find("is too large"), std::string::npos);
+  EXPECT_NE(sent(session_).find("too large to run atomically"), std::string::npos);
 }
 
 }  // namespace

@@ -262,36 +262,17 @@ TEST(List, PushesForListsThatExistMakeNone) {
   EXPECT_EQ(a.in_order(), "0 a b");
 }
 
-// While it moves to a list elsewhere.
-TEST(List, AnElementThatIsLentIsThereAgainIfNobodyTakesIt) {
+// Earlier versions stored such an element while LMOVE was in progress.
+TEST(List, AStoredElementWithADeadlineKeepsItsPlaceAndCanBePopped) {
   ListCopy a(1);
-  a.rpush({"x", "y", "x"});
-  for (const bool is_taken : {true, false}) {
-    const Outcome lent = a.ask(What::kLend, {}, 100, kFirst);
-    ItemReader items(lent.value.bytes());
-    ASSERT_EQ(items.count(), 2U);
-    const std::string element(*items.next());
-    const std::string place(*items.next());
-    EXPECT_EQ(element, is_taken ? "x" : "y");
-    EXPECT_EQ(a.in_order(), is_taken ? "x y x" : "y x") << "it is never in neither list";
-    EXPECT_EQ(a.ask(What::kPop, {place}, 1, kFirst).applied, true);
-    EXPECT_EQ(a.ask(What::kPop, {place}, 1, kFirst).applied, false);
-    EXPECT_EQ(a.in_order(), is_taken ? "y x" : "x");
-  }
-  const Outcome lent = a.ask(What::kLend, {}, 100, kFirst);
-  EXPECT_EQ(a.in_order(), "x");
-  EXPECT_FALSE(a.ask(What::kPop, {}, 1, kFirst).applied) << "nobody else gets it";
-  EXPECT_EQ(a.ask(What::kPop, {}, 2, kFirst).integer, 0) << "pops that were joined count on this";
-  EXPECT_FALSE(a.ask(What::kRemoveEqual, {"x"}, 0, 0).applied);
-  EXPECT_FALSE(a.ask(What::kLend, {}, 100, kFirst).applied);
-  const Sibling away = a.state.siblings[list_order(a.state, kNowMs).front()];
-  EXPECT_TRUE(is_away(away, kNowMs + 99));
-  EXPECT_FALSE(is_away(away, kNowMs + 100));
-  ItemReader items(lent.value.bytes());
-  items.next();
-  EXPECT_TRUE(a.ask(What::kLend, {*items.next()}, 0, kFirst).applied);
-  EXPECT_EQ(a.in_order(), "x");
-  EXPECT_TRUE(a.ask(What::kPop, {}, 1, kFirst).applied);
+  a.rpush({"x", "y", "z"});
+  Sibling& stored = a.state.siblings[list_order(a.state, kNowMs)[1]];
+  const std::string place = place_of(stored);
+  const std::string deadline(sizeof(uint64_t), '\x7f');
+  stored.value = Value::copied('\1' + deadline + static_cast<char>(place.size()) + place + "y");
+  EXPECT_EQ(a.in_order(), "x y z");
+  EXPECT_TRUE(a.ask(What::kPop, {}, 2, kFirst).applied);
+  EXPECT_EQ(a.in_order(), "z");
 }
 
 // Both sides of a cut set the first element, and the older one shows no more.

@@ -13,7 +13,7 @@ auto fields(const Outcome& of) {
 }
 
 Outcome with_every_field() {
-  Outcome outcome = failure(OutcomeCode::kNoRoomForRecord);
+  Outcome outcome = failure(OutcomeCode::kLocksLost);
   outcome.needed = 3;
   outcome.seen = 2;
   outcome.unmet = QuorumPart::kDurable;

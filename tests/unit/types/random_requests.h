@@ -194,11 +194,6 @@ class RandomRequests {
         const int64_t last = (below(2) == 0 ? size : 0) - 1 - static_cast<int64_t>(below(2));
         return bytes_of(type_, What::kTrim, {}, first, static_cast<uint64_t>(last));
       }
-      case 1:
-        if (!all.lent().empty()) {
-          return bytes_of(type_, What::kPop, {place_of(*all.lent().front())}, 1);
-        }
-        [[fallthrough]];
       default:
         return bytes_of(type_, What::kPush, {name()}, 0, below(2));
     }

@@ -138,9 +138,7 @@ class RandomHistory {
         return element_command(bytes_of(shape_.type() == kTypeList ? kTypeList : kTypeSet,
                                         What::kReplace, {"a", "b"}));
       case 8:
-        return element_command(shape_.type() == kTypeList
-                                   ? bytes_of(kTypeList, What::kLend, {}, 30, random_() % 2)
-                                   : requests_.write());
+        return element_command(requests_.write());
       default:
         return element_command(random_() % 4 == 0 ? requests_.read() : requests_.action(shape_));
     }

@@ -1,0 +1,25 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace kindred {
+
+/// Finds the prefix that the keys of one transaction share, for use in a keyspace pattern.
+class CommonPrefix {
+ public:
+  void add(uint8_t database, std::string_view name);
+
+  /// The prefix up to its last colon or, if it has none, up to its last complete word. It is empty
+  /// if the keys have no useful prefix or are in different databases.
+  std::string_view text() const;
+  uint8_t database() const { return database_.value_or(0); }
+
+ private:
+  std::optional<uint8_t> database_;
+  std::string shared_;
+};
+
+}  // namespace kindred

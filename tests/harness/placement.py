@@ -1,0 +1,36 @@
+"""Finds keys by the nodes that store them."""
+
+from harness.clients import connect
+
+CANDIDATES_MAX = 10_000
+
+
+def as_map(reply):
+    return dict(zip(reply[::2], reply[1::2]))
+
+
+class Placement:
+    def __init__(self, cluster):
+        self._client = connect(cluster.nodes[0])
+        nodes = {node.name: node for node in cluster.nodes}
+        self._replicas = [[nodes[name] for name in as_map(row)["nodes"]]
+                          for row in self._client.execute_command("RING", "OWNERS")]
+
+    def partition(self, key):
+        return self._client.execute_command("CLUSTER", "KEYSLOT", key) * len(self._replicas) // 16384
+
+    def replicas(self, key):
+        """The first replica leads the partition while it is healthy."""
+        return self._replicas[self.partition(key)]
+
+    def keys(self, prefix, count, accepts=lambda replicas: True):
+        """Returns `count` keys of different partitions whose lists of replicas satisfy `accepts`."""
+        found = {}
+        for number in range(CANDIDATES_MAX):
+            key = f"{prefix}:{number}"
+            partition = self.partition(key)
+            if accepts(self._replicas[partition]):
+                found.setdefault(partition, key)
+            if len(found) == count:
+                return list(found.values())
+        raise LookupError(f"fewer than {count} partitions have such replicas")
