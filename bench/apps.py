@@ -87,7 +87,9 @@ class Run(contextlib.ExitStack):
                 raise ServerFailed(f"{program.name} {program.condition()}: {program.log()[-600:].strip()}")
 
     def measure(self, completed, seconds, operations=float("inf")):
-        """Returns operations a second and the servers' CPU microseconds for each, up to the first of both limits."""
+        """Returns operations per second and server CPU microseconds per operation. The run ends at
+        whichever limit is reached first.
+        """
         first, cpu, began = completed(), cpu_seconds(self._subject), time.monotonic()
         total = first
         while total < operations and time.monotonic() - began < seconds:

@@ -1,9 +1,11 @@
-"""What background work costs requests: bench/background.py [--repetitions N] [--keys N] [--save].
+"""Measures how background work slows requests.
 
-Three nodes, N=3, R=W=2, in memory. One node is killed, keys are written that it misses, and it comes
-back with nothing: hints for it, fills of all its copies and RING REPAIR of all partitions go on at
-once while the two others serve a closed loop. Each such time is compared with a quiet one just
-before; the figures are medians of the ratios. With `--no-budget` background work never gives way.
+Usage: bench/background.py [--repetitions N] [--keys N] [--save]
+
+One of three in-memory nodes (N=3, R=W=2) is killed, misses some writes and restarts empty. Hint
+delivery, bootstrap and RING REPAIR then run while the other nodes serve a closed-loop load. The
+results are median ratios to a preceding quiet period. `--no-budget` disables the throttling of
+background work.
 """
 
 import argparse
@@ -25,7 +27,7 @@ NO_BUDGET = {"background-rate": "8gb", "hint-rate": "1gb",
 
 
 def moved_bytes(nodes):
-    """What all background work has taken so far."""
+    """Returns the bytes that background work has transferred so far."""
     return sum(int(line.split(":")[1]) for node in nodes
                for line in servers.redis_cli(node.port, "INFO", "background").splitlines()
                if line.startswith("background_bytes_"))
@@ -66,7 +68,7 @@ def settle(cluster):
 
 
 def measure_once(cluster, command, seconds, keys):
-    """(quiet, with background work, bytes that it moved)"""
+    """Returns (quiet results, results with background work, bytes transferred)."""
     *serving, absent = cluster.nodes
     settle(cluster)
     quiet = load(serving, command, seconds, keys)

@@ -1,7 +1,7 @@
-"""The paper's figure 5, p99.9 of writes over time: ./kindred bench buffer [--seconds N] [--save].
+"""Measures p99.9 write latency over time, as in figure 5 of the Dynamo paper.
 
-Three nodes, N=3, W=2, durability group, one worker each. A closed loop of 50 connections SETs 100
-bytes under a million keys, at all three. One cluster after the other; each second is a point.
+Each cluster has three nodes with one worker each, N=3, W=2 and group durability. 50 connections,
+spread over the nodes, write 100-byte values to a million keys. Each data point covers one second.
 """
 
 import argparse
@@ -25,7 +25,7 @@ COMMON = {"durability": "group", "workers": 1, "request-timeout-ms": 10000}
 
 
 def run(directives, seconds):
-    """What the load found in each second."""
+    """Returns the load generator's results for each second."""
     with servers.Cluster(3, {**COMMON, **directives}) as cluster:
         points = [measure.loadgen(cluster.ports, "--command", "set", "--keys", KEYS,
                                   "--seconds", 1, "--seed", second + 1)
@@ -68,8 +68,8 @@ def draw(found, path):
 def main():
     parser = argparse.ArgumentParser(prog="./kindred bench buffer", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=int, default=45, help="of each cluster")
-    parser.add_argument("--save", action="store_true", help=f"draw {PICTURE.name} anew")
+    parser.add_argument("--seconds", type=int, default=45, help="run time for each cluster")
+    parser.add_argument("--save", action="store_true", help=f"redraw {PICTURE.name}")
     options = parser.parse_args()
     found = {}
     for name, directives in SUBJECTS.items():

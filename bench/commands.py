@@ -1,5 +1,6 @@
-"""What types and scripts cost beside SET, by redis-benchmark: three nodes with the default engine, 50
-connections. Each figure is the median of the ratios within one repetition."""
+"""Compares data type commands and scripts with SET, using redis-benchmark with 50 connections on
+three default nodes. Each result is the median of the per-repetition ratios.
+"""
 
 import argparse
 import statistics
@@ -9,7 +10,7 @@ from harness.cluster import redis_cli
 from redis_benchmark import redis_benchmark
 
 SCRIPT = "return redis.call('INCR', KEYS[1])"
-# What is measured, what beside, and the least ratio that is wanted.
+# Each entry is (command, baseline command, minimum throughput ratio).
 RATIOS = [*((name, "SET", 0.7) for name in "LPUSH RPUSH ZADD HSET SADD LPOP RPOP SPOP ZPOPMIN".split()),
           ("LRANGE_100", "redis's", 0.5), ("script, 1 key", "INCR, 1 key", 1 / 1.5),
           ("script, 100000 keys", "INCR, 100000 keys", 1 / 1.5), ("script, 1 pipeline", "INCR, 1 pipeline", 1 / 1.5),

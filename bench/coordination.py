@@ -1,8 +1,8 @@
-"""Who coordinates: each key's own node, or any (the Dynamo paper's table 2): bench/coordination.py.
+"""Compares client-driven and server-driven routing, as in table 2 of the Dynamo paper.
 
-Five nodes, N=3, R=W=2. A client-driven load sends each request to the node that CLUSTER SLOTS names
-for its key; a server-driven one sends it to any node, which passes it on where it holds no copy.
-Both are measured in turn, again and again, on the same running nodes.
+The cluster has five nodes, with N=3 and R=W=2. The client-driven load routes requests by CLUSTER
+SLOTS. The server-driven load uses any node, which forwards the request if it has no replica of the
+key. The two loads alternate on the same cluster.
 """
 
 import argparse
@@ -72,7 +72,7 @@ def run(repetitions, seconds):
 
 
 def show(table):
-    print(f"{'':22} {'mean us':>10} {'p99.9 us':>10} {'passed on %':>12}")
+    print(f"{'':22} {'mean us':>10} {'p99.9 us':>10} {'forwarded %':>12}")
     for command, row in table.items():
         for name in ("server-driven", "client-driven"):
             print(f"{command + ', ' + name:22} {row[name]['mean_us']:10.1f} "

@@ -1,6 +1,8 @@
-"""What `./kindred up` gives, three nodes that sync each write, beside one redis-server with `appendfsync always`.
-50 connections, values of 100 bytes. The CPU of SETs is all that the servers take from their start to the end of
-their orderly stop, when nothing is left to write; but for that of the GETs. Medians of paired ratios."""
+"""Compares three default nodes, which sync every write, with one redis-server using `appendfsync
+always`. The load uses 50 connections and 100-byte values. The CPU cost of SET is the servers' total
+from startup to clean shutdown, minus the cost of the GETs. The results are medians of paired
+ratios.
+"""
 
 import argparse
 import os
@@ -22,7 +24,7 @@ def children_seconds():
 
 
 def life(running, requests, keys, pipeline):
-    """Of each command in `requests`: how many a second, and microseconds of CPU each."""
+    """Returns the rate and the CPU microseconds per request for each command in `requests`."""
     rates, seconds = {}, {}
     try:
         running.start()
@@ -52,8 +54,8 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred bench defaults", description=__doc__)
     parser.add_argument("--repetitions", type=int, default=3)
     parser.add_argument("--requests", type=int, default=1_000_000)
-    parser.add_argument("--new-keys", type=int, metavar="N", help="instead: so many keys that are written once each")
-    parser.add_argument("--pipeline", type=int, choices=(1, 16), default=16, help="with --new-keys")
+    parser.add_argument("--new-keys", type=int, metavar="N", help="write this many new keys instead of the default workloads")
+    parser.add_argument("--pipeline", type=int, choices=(1, 16), default=16, help="applies only with --new-keys")
     options = parser.parse_args()
     if options.new_keys:
         compare({"SET": options.new_keys}, NEW_KEYS, options.pipeline, options.repetitions)

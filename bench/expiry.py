@@ -1,9 +1,10 @@
-"""What keys that all expire at once cost requests: bench/expiry.py [--expiring N] [--keys N] [--save].
+"""Measures how mass expiry slows requests.
 
-Three nodes, N=3, R=W=2, RocksDB. N keys are written that expire in the same millisecond, beside
-others that are read by one closed loop and written by another. Windows before that time are compared
-with those in which owners let expired keys go, which they begin to do a minute later, until all of
-them have let all go.
+Usage: bench/expiry.py [--expiring N] [--keys N] [--save]
+
+On three RocksDB nodes (N=3, R=W=2), many keys expire in the same millisecond while clients read and
+write other keys. The period before the expiry is compared with the reaping period, which starts a
+minute later.
 """
 
 import argparse
@@ -17,7 +18,7 @@ import time
 import measure
 import servers
 
-CONNECTIONS = 4  # of each loop
+CONNECTIONS = 4  # The number of connections for each load.
 VALUE_BYTES = 100
 WINDOW_S = 3
 QUIET_WINDOWS = 6
@@ -28,7 +29,7 @@ BASELINE = servers.ROOT / "bench" / "baselines" / "expiry.json"
 
 
 def write_expiring(port, count, at_unix_ms):
-    """redis-cli --pipe, as who moves in would."""
+    """Bulk-loads the expiring keys with redis-cli --pipe."""
     value = "v" * VALUE_BYTES
     pipe = subprocess.Popen(["redis-cli", "-p", str(port), "--pipe"], text=True,
                             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -61,7 +62,7 @@ def windows(nodes, keys):
 
 
 def reaped(nodes):
-    """Keys that have left the node that has let go of the fewest."""
+    """Returns the lowest number of reaped keys among the nodes."""
     return min(int(line.split(":")[1]) for node in nodes
                for line in servers.redis_cli(node.port, "INFO", "versions").splitlines()
                if line.startswith("reaped_keys:"))
@@ -95,7 +96,7 @@ def run(expiring, keys, fill_s):
                 done_s = at
                 break
         if done_s is None:
-            raise RuntimeError(f"{gone} of {expiring} keys gone {PATIENCE_S} s on")
+            raise RuntimeError(f"{gone} of {expiring} keys were reaped after {PATIENCE_S} s")
         return {"gone_after_s": round(done_s, 1), **{command: {
             "quiet": {figure: statistics.median(one[figure] for one in quiet[command])
                       for figure in FIGURES},

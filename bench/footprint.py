@@ -1,4 +1,4 @@
-"""What a server costs besides requests: its start, its idling, its memory a key."""
+"""Measures a server's startup time, idle CPU use and memory per key."""
 
 import pathlib
 import socket
@@ -14,7 +14,7 @@ KEYS = 500000
 
 
 def start_ms(subject):
-    """From the start of an empty server to its first PONG."""
+    """Returns the milliseconds from starting an empty server to its first PONG."""
     servers = subject.servers()
     try:
         started = time.monotonic()
@@ -37,13 +37,13 @@ def answers(port):
 
 
 def run_ns(pid):
-    """Time on a processor of all living threads, to the nanosecond."""
+    """Returns the CPU time of all live threads in nanoseconds."""
     return sum(int((task / "schedstat").read_text().split()[0])
                for task in pathlib.Path(f"/proc/{pid}/task").iterdir())
 
 
 def footprint(subject, repetitions=5):
-    """The figures of a set of one server."""
+    """Returns the footprint measurements of a single server."""
     starts = sorted(start_ms(subject) for _ in range(repetitions))
     servers = subject.servers()
     try:

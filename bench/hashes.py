@@ -1,5 +1,6 @@
-"""What hashes and sets cost: beside strings, beside redis-server, and by their size. 50 connections of redis-benchmark;
-each figure is the median of the ratios within one repetition."""
+"""Compares hashes and sets with strings, with redis-server and across sizes, using redis-benchmark
+with 50 connections. Each result is the median of the per-repetition ratios.
+"""
 
 import argparse
 import contextlib
@@ -20,7 +21,7 @@ COMMANDS = {"SET": f"SET key:{NUMBER} xxx", "HSET": f"HSET hash {NUMBER} xxx", "
             "HSET of ten": f"HSET hash:{NUMBER} f3 xxx", "SADD of ten": f"SADD set:{NUMBER} f3",
             "GET": f"GET key:{NUMBER}", "HGET": f"HGET hash {NUMBER}", "SISMEMBER": f"SISMEMBER set {NUMBER}",
             "HGET of ten": f"HGET hash:{NUMBER} f3", "SISMEMBER of ten": f"SISMEMBER set:{NUMBER} f3"}
-# What is measured, what beside, and the least ratio of their rates that is wanted.
+# Each entry is (command, baseline command, minimum throughput ratio).
 RATES = [("HSET", "SET", 0.7), ("SADD", "SET", 0.7), ("HSET of ten", "SET", 0.6), ("SADD of ten", "SET", 0.6),
          ("HGET", "GET", 0.9), ("SISMEMBER", "GET", 0.9), ("HGET of ten", "GET", 0.8), ("SISMEMBER of ten", "GET", 0.8)]
 THREE = servers.Subject("three nodes", (), nodes=3)
@@ -62,7 +63,7 @@ def fill(running):
 
 
 def cost(running, command, requests, numbers=KEYS):
-    """Microseconds a request: by the clock, and of the servers' CPU."""
+    """Returns the elapsed and server CPU microseconds per request."""
     before = cpu_seconds(running)
     (rate,) = redis_benchmark(running.ports[0], "-n", requests, "-r", numbers, *command.split()).values()
     return {"time": 1e6 / rate, "CPU": (cpu_seconds(running) - before) * 1e6 / requests}

@@ -1,4 +1,4 @@
-"""Instructions and syscalls an operation, which repeat where times don't.
+"""Counts instructions and system calls per operation, which are more repeatable than timings.
 
     bench/instructions.py                 prints them
     bench/instructions.py --save          and stores them as the baseline
@@ -23,7 +23,7 @@ BASELINE = ROOT / "bench" / "baselines" / "instructions.json"
 TOLERANCE = 0.05
 TRIES_MORE = 2
 VALUE_BYTES = 100
-# Under valgrind a node is fifty times slower; nothing may time out for that, nor be noted as slow.
+# A node is fifty times slower under valgrind, which must not cause timeouts or slow log entries.
 PATIENT = {"request-timeout-ms": "60000", "slowlog-log-slower-than": "-1", "workers": "1"}
 
 
@@ -41,7 +41,7 @@ REFERENCE = {"redis_set": ("redis", "set"), "redis_get": ("redis", "get")}
 
 
 class Callgrind:
-    """Instructions: c=50, P=16."""
+    """Counts instructions, with 50 connections and a pipeline depth of 16."""
 
     suffix = "instructions"
     connections, pipeline, requests = 50, 16, (16000, 48000)
@@ -60,10 +60,10 @@ class Callgrind:
 
 
 class Strace:
-    """System calls of all threads: c=1, P=1.
+    """Counts the system calls of all threads, with one connection and no pipelining.
 
-    Two kinds are left out, as the machine's speed decides how many there are: waits that a timer
-    ended, and the calls of a read that was asked of one more replica because the first was late.
+    Waits that time out and calls for hedged reads are excluded, because their number depends on the
+    machine's speed.
     """
 
     suffix = "syscalls"
@@ -90,13 +90,13 @@ class Strace:
 
 
 def hedged_reads(port):
-    """Of a node since its start; redis-server has none."""
+    """Returns the node's hedged reads since startup. redis-server has none."""
     found = re.search(r"^hedged_reads:(\d+)", redis_cli(port, "INFO", "everything"), re.MULTILINE)
     return int(found.group(1)) if found else 0
 
 
 def count_of_run(tool, subject_name, command, requests):
-    """The count of a whole life of the servers with so many requests in it."""
+    """Returns the total count from server startup to shutdown for the given number of requests."""
     chosen = subject(subject_name)
     with tempfile.TemporaryDirectory(prefix="kindred-count-") as folder:
         running = chosen.servers(tool.prefix(folder), PATIENT)
@@ -129,7 +129,9 @@ def take(figures):
 
 
 def take_again(counts, figures, baseline):
-    """Those that are too many. Timers run more often where the machine is slow, so the least counts."""
+    """Remeasures counts that are too high and keeps the minimum, because timers fire more often on
+    a slow machine.
+    """
     for tool in (Callgrind, Strace):
         for name, (subject_name, command) in figures.items():
             figure = f"{name}_{tool.suffix}"
@@ -144,7 +146,7 @@ def stored():
 
 
 def check(counts, baseline):
-    """Prints each figure's change; the number of passed and failed ones."""
+    """Prints the change in each count and returns how many passed and failed."""
     failed = 0
     for name, count in counts.items():
         change = count / baseline[name] - 1
@@ -160,7 +162,7 @@ def main(arguments):
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--check", type=pathlib.Path, metavar="FILE")
     parser.add_argument("--save", action="store_true")
-    parser.add_argument("--redis", action="store_true", help="redis-server's instead, to compare")
+    parser.add_argument("--redis", action="store_true", help="measure redis-server instead")
     options = parser.parse_args(arguments)
     counts = take(REFERENCE if options.redis else FIGURES)
     if options.save:

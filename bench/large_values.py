@@ -1,9 +1,10 @@
-"""What others notice of large values: bench/large_values.py [--megabytes N] [--rounds N].
+"""Measures how large values affect other clients.
 
-Small GETs and SETs go on at a steady pace through all nodes but the last. First alone; then the last
-node is halted, and clients of the others store three large values at once and read them back; then
-the halted node goes on and gets its copies. Prints the latencies of the small ones in each phase, how
-they compare with the quiet one of the same round, and what the nodes hold of the machine's memory.
+Usage: bench/large_values.py [--megabytes N] [--rounds N]
+
+Small GETs and SETs run at a steady rate on all nodes but the last. After a quiet phase, the last
+node is paused while clients write and read three large values. The node then resumes and catches
+up. Prints the small requests' latencies in each phase and the nodes' memory use.
 """
 
 import argparse
@@ -24,7 +25,7 @@ from harness.wait import wait_for_time, wait_until  # noqa: E402
 WRITERS = 3
 SMALL_KEYS = 1000
 SMALL_BYTES = 100
-PACE_S = 0.01  # of each small client
+PACE_S = 0.01  # The interval between the small requests of one client.
 QUIET_S = 10
 PATIENCE_S = 60
 
@@ -32,11 +33,11 @@ Sample = collections.namedtuple("Sample", "sent took_s command error")
 
 
 class Refused(Exception):
-    """An error for an answer."""
+    """The server replied with an error."""
 
 
 class Connection:
-    """Speaks just enough RESP not to cost what it measures."""
+    """A minimal RESP client, whose overhead does not distort the measurement."""
 
     def __init__(self, port):
         self._socket = socket.create_connection(("127.0.0.1", port))
@@ -63,7 +64,7 @@ class Connection:
 
 
 def send_small(port, command, ends, samples):
-    """One small client, at its pace or as fast as it is answered."""
+    """Sends small requests, either at a fixed rate or as fast as they are answered."""
     connection = Connection(port)
     value = b"v" * SMALL_BYTES
     due = time.time()
@@ -94,8 +95,8 @@ def small_clients(ports, ends, found):
 
 
 def large_client(port, key, value_bytes, starts, found):
-    """Stores a value and reads it back, each once all others are as far."""
-    os.nice(19)  # its own copying is not what the nodes do to others
+    """Stores a value and reads it back, waiting for the other clients before each step."""
+    os.nice(19)  # Keep this client's CPU use from distorting the measurement.
     value = os.urandom(value_bytes)
     connection = Connection(port)
     starts.wait()

@@ -25,7 +25,7 @@ def loadgen(ports, *options):
 
 
 def fill(servers, value_bytes, keys=KEYS):
-    """Every key once."""
+    """Writes every key once."""
     found = loadgen(servers.ports[:1], "--fill", "--keys", keys, "--value-bytes", value_bytes,
                     "--pipeline", FILL_BATCH)
     if found["errors"]:
@@ -47,7 +47,7 @@ def cpu_seconds(servers):
 
 
 def measure(servers, client, command, pipeline, value_bytes, seconds):
-    """The load's own figures, and the servers' CPU microseconds an operation."""
+    """Returns the load generator's results and the server CPU microseconds per operation."""
     before = cpu_seconds(servers)
     found = load(servers, client, command, pipeline, value_bytes, "--seconds", seconds)
     found["cpu_us"] = (cpu_seconds(servers) - before) * 1e6 / max(1, found["operations"])

@@ -1,4 +1,4 @@
-"""The picture of a comparison: CPU an operation and throughput, by server."""
+"""Charts the CPU time per operation and the throughput of each server."""
 
 import pathlib
 

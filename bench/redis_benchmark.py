@@ -5,7 +5,7 @@ import subprocess
 
 
 def redis_benchmark(port, *arguments):
-    """Requests a second, by the name of each test. Raises where a request failed."""
+    """Returns requests per second by test name. Raises if a request failed."""
     done = subprocess.run(["redis-benchmark", "-p", str(port), "--csv", *map(str, arguments)],
                           check=False, text=True, capture_output=True)
     if done.returncode != 0 or "rror" in done.stderr:

@@ -1,4 +1,4 @@
-"""From measurements to ratios, and from ratios to a table."""
+"""Computes ratios from measurements and formats them as a table."""
 
 import statistics
 

@@ -1,7 +1,7 @@
-"""Kindred beside redis-server, in one run: ./kindred bench [--quick] [--save].
+"""Compares Kindred with redis-server: ./kindred bench [--quick] [--save].
 
-Every repetition measures every set of servers, each in a fresh folder, so that a ratio is taken
-between neighbours in time. CPU microseconds an operation are the figure that noise hurts least.
+Each repetition measures every setup in a fresh directory, so ratios compare measurements taken
+close together. CPU time per operation is the result least affected by noise.
 """
 
 import argparse
@@ -26,13 +26,13 @@ VALUE_SIZES = (100, 1024, 10240)
 def parse(arguments):
     parser = argparse.ArgumentParser(prog="./kindred bench", description=__doc__.splitlines()[0])
     parser.add_argument("--quick", action="store_true",
-                        help="two repetitions of the main sets at 100 B")
+                        help="run the main setups twice, with 100-byte values")
     parser.add_argument("--repetitions", type=int)
-    parser.add_argument("--seconds", type=float, help="of each measurement")
+    parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--values", type=lambda text: [int(word) for word in text.split(",")],
                         help="sizes in bytes, such as 100,1024")
     parser.add_argument("--only", action="append", metavar="TEXT",
-                        help="only sets whose name holds TEXT; redis is always there")
+                        help="run only Redis and the setups whose name contains TEXT")
     parser.add_argument("--save", action="store_true",
                         help="write bench/baselines/compare.json and the picture of the docs")
     options = parser.parse_args(arguments)

@@ -1,6 +1,7 @@
-"""What many nodes, keys or connections cost: ./kindred bench scale nodes|keys|connections [N ...].
+"""Measures scalability: ./kindred bench scale nodes|keys|connections [N ...].
 
-All on this machine, one worker a node, values of 100 bytes. docs/sizing.md tells what follows.
+All nodes run on this machine, with one worker each and 100-byte values. docs/sizing.md discusses
+the results.
 """
 
 import argparse
@@ -26,7 +27,7 @@ MB = 1e6
 
 @contextlib.contextmanager
 def cluster_of(size, directives=None):
-    """Not started yet."""
+    """Returns a cluster that has not been started."""
     cluster = servers.Cluster(size, {**COMMON, **(directives or {})}, ready_timeout_s=TIMEOUT_S)
     try:
         yield cluster
@@ -41,7 +42,7 @@ def seconds_of(action):
 
 
 def under_load(cluster, ports, command, *options):
-    """CPU is that of all nodes."""
+    """Measures the cluster under load. CPU time is summed over all nodes."""
     before = measure.cpu_seconds(cluster)
     found = measure.loadgen(ports, "--command", command, "--seconds", LOAD_S, *options)
     cpu_us = (measure.cpu_seconds(cluster) - before) * 1e6 / found["operations"]
@@ -50,14 +51,16 @@ def under_load(cluster, ports, command, *options):
 
 
 def form(cluster):
-    """Nodes that were too late for the founding join, and partitions move to them."""
+    """Forms the cluster. Nodes that miss the initial formation join afterwards."""
     cluster.start()
     servers.wait_until(lambda: all(servers.redis_cli(port, "RING", "TRANSFERS") == ""
                                    for port in cluster.ports), TIMEOUT_S, "no partition moves")
 
 
 def nodes(count):
-    """The memory engine, and as many partitions as docs/sizing.md advises."""
+    """Measures a cluster with the memory engine and the partition count that docs/sizing.md
+    recommends.
+    """
     partitions = max(256, 1 << (10 * count).bit_length())
     with cluster_of(count, {"storage-engine": "memory", "ring-partitions": partitions}) as cluster:
         row = {"partitions": partitions, "formed in s": seconds_of(lambda: form(cluster))}
@@ -78,7 +81,7 @@ def nodes(count):
 
 
 def keys(count):
-    """One node with rocksdb; its files stay in the system's memory."""
+    """Measures one RocksDB node whose files stay in the page cache."""
     with cluster_of(1) as cluster:
         cluster.start()
         node, = cluster.nodes
@@ -95,7 +98,7 @@ def keys(count):
 
 
 def connections(count):
-    """All at one of three nodes with rocksdb: first quiet, then each with a request under way."""
+    """Measures connections to one of three RocksDB nodes, first idle and then active."""
     with cluster_of(3, {"maxclients": max(10000, count)}) as cluster:
         cluster.start()
         node = cluster.nodes[0]
@@ -124,7 +127,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred bench scale", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("kind", choices=KINDS)
-    parser.add_argument("counts", type=int, nargs="*", help="instead of those of the documentation")
+    parser.add_argument("counts", type=int, nargs="*", help="sizes to measure (default: the documented sizes)")
     options = parser.parse_args()
     _, descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors_max, descriptors_max))

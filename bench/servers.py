@@ -70,12 +70,13 @@ class Subject:
 
     name: str
     clients: tuple
-    replicas: int = 0  # redis's
-    nodes: int = 0  # Kindred's; 0: this is redis
+    replicas: int = 0  # The number of Redis replicas.
+    nodes: int = 0  # The number of Kindred nodes, or 0 for Redis.
     directives: tuple = ()
 
     def servers(self, prefix=(), directives=None):
-        """The set, not yet started. `prefix`: a command that runs each server."""
+        """Returns the servers without starting them. `prefix` is a wrapper command for each server.
+        """
         if self.nodes == 0:
             return RedisServers(self.replicas, prefix)
         chosen = {**dict(self.directives), **(directives or {})}
@@ -90,8 +91,9 @@ WAIT_BATCH = Client("WAIT 1 each batch", wait_replicas=1)
 
 
 def engine(name, durability):
-    """One worker a node: redis has one thread, and three nodes share two cores. More workers than
-    free cores cost hops and switches (compare-default-workers.json)."""
+    """Uses one worker per node, because Redis has one thread and three nodes share two cores. Extra
+    workers add context switches (see compare-default-workers.json).
+    """
     return (("storage-engine", name), ("durability", durability), ("workers", "1"))
 
 

@@ -1,4 +1,4 @@
-"""The targets: each figure of one run beside its goal and its stretch."""
+"""Compares a run's results with the performance goals and stretch goals."""
 
 import dataclasses
 

@@ -1,8 +1,7 @@
-# twemproxy (Debian's nutcracker) in front of three nodes as ./kindred up starts them:
+# Runs twemproxy (Debian's nutcracker) in front of the three nodes that ./kindred up starts:
 #   nutcracker -c conf/nutcracker.yml
-# Every node serves every key, so a node that fails is simply left out for a while; which node a
-# key goes to is no matter of correctness. A request under way when its node dies is answered with
-# an error, and so is the one with which the proxy tries the node again after server_retry_timeout.
+# Every node serves every key, so the proxy can safely eject a failed node. Requests in flight on that
+# node fail. So does the request that retries it after server_retry_timeout, if it is still down.
 kindred:
   listen: 127.0.0.1:22121
   redis: true

@@ -1,8 +1,8 @@
-# What `./kindred package` packs: the programs, the annotated configuration and the systemd unit, where Debian
-# has such files. The scripts in conf/debian make the node's user and start it.
-set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # tests are not built for it
+# Defines the Debian package built by `./kindred package`: the programs, the example configuration and the systemd
+# unit. The scripts in conf/debian create the system user and start the node.
+set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # Packaging does not need the tests.
 
-# Its head says how to install it by hand.
+# Strip the manual installation instructions from the top of the unit file.
 file(READ ${PROJECT_SOURCE_DIR}/conf/kindred.service unit)
 string(FIND "${unit}" "[Unit]" unit_begin)
 string(SUBSTRING "${unit}" ${unit_begin} -1 unit)
@@ -21,7 +21,7 @@ set(CPACK_PACKAGE_NAME kindred)
 set(CPACK_PACKAGE_CONTACT "The Kindred developers")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Highly available key-value store that speaks the Redis protocol")
 set(CPACK_PACKAGING_INSTALL_PREFIX /)
-set(CPACK_COMPONENTS_ALL server)  # the headers for plugins are another one
+set(CPACK_COMPONENTS_ALL server)  # The plugin headers are a separate component.
 set(CPACK_COMPONENTS_GROUPING ALL_COMPONENTS_IN_ONE)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_STRIP_FILES ON)

@@ -1,7 +1,7 @@
-# Prometheus and Debian's prometheus-redis-exporter on three nodes as ./kindred up starts them:
+# Scrapes the three nodes that ./kindred up starts, through Debian's prometheus-redis-exporter:
 #   prometheus-redis-exporter -redis.addr= -web.listen-address=127.0.0.1:9121
 #   prometheus --config.file=conf/prometheus.yml --web.listen-address=127.0.0.1:9090
-# One exporter asks all nodes. Where requirepass is set, give it -redis.password-file.
+# One exporter queries all nodes. If requirepass is set, pass -redis.password-file to it.
 global:
   scrape_interval: 15s
 

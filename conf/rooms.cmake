@@ -1,4 +1,4 @@
-# How the server's rooms are compiled: each as a library, or all of them joined in six parts.
+# Compiles the server's modules either as separate libraries or as six large unity translation units.
 # docs/design/build.md has the reasons and the times.
 
 # The machine's memory in MiB, or the container's if that is less.
@@ -18,20 +18,22 @@ function(kindred_memory_mib result)
 endfunction()
 
 function(kindred_optimise_parts)
-  # GCC takes what lies behind ten branches for rare, and compiles it for size: most of a flat function.
+  # GCC treats deeply nested branches as cold and optimises them for size, which would affect most of a flattened
+  # function.
   set(hot -fomit-frame-pointer --param=hot-bb-frequency-fraction=1000000000)
   target_compile_options(kindred_catching PRIVATE ${hot})
   target_compile_options(kindred_hot PRIVATE -fno-exceptions ${hot})
   target_compile_options(kindred_warm PRIVATE -fno-exceptions)
   target_compile_options(kindred_cold PRIVATE -fno-exceptions -O1)
   if(KINDRED_BUILD_MEMORY_MIB GREATER 7000)
-    foreach(part ${KINDRED_PARTS})  # the compiler collects its garbage less often
+    foreach(part ${KINDRED_PARTS})  # Make the compiler collect garbage less often.
       target_compile_options(${part} PRIVATE --param=ggc-min-heapsize=1400000)
     endforeach()
   endif()
 endfunction()
 
-# Two queues that take about as long, so that two cores end together. A part takes up to 2.4 GB.
+# Splits the units into two job pools of similar duration, so that two cores finish together. Compiling one unit needs
+# up to 2.4 GB.
 function(kindred_queue_parts)
   cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
   set(at_once 1)
@@ -46,11 +48,11 @@ function(kindred_queue_parts)
 endfunction()
 
 if(KINDRED_JOIN_ROOMS)
-  set(KINDRED_BUILD_MEMORY_MIB "" CACHE STRING "What the build may count on; empty: what the machine has")
+  set(KINDRED_BUILD_MEMORY_MIB "" CACHE STRING "Memory available to the build in MiB; detected if empty")
   if(NOT KINDRED_BUILD_MEMORY_MIB)
     kindred_memory_mib(KINDRED_BUILD_MEMORY_MIB)
   endif()
-  # In this order: of the copies of an inline function the linker keeps the first.
+  # The order matters, because the linker keeps the first copy of each inline function.
   set(KINDRED_PARTS kindred_catching kindred_hot kindred_warm kindred_cold)
   foreach(part ${KINDRED_PARTS})
     add_library(${part} OBJECT)
@@ -66,17 +68,17 @@ if(KINDRED_JOIN_ROOMS)
   endif()
 endif()
 
-# kindred_room(NAME [HOT|WARM|COLD|CATCHING sources]... DEPENDS targets): a room of the server.
-#   HOT       what a plain GET or SET passes
-#   WARM      what other common requests pass; take this when in doubt
+# kindred_room(NAME [HOT|WARM|COLD|CATCHING sources]... DEPENDS targets) defines a server module.
+#   HOT       code on the path of a plain GET or SET
+#   WARM      code used by other common requests; choose this if in doubt
 #   COLD      start and stop, membership, repair, administration, and thin layers over libraries
-#   CATCHING  what throws or catches, or includes a header that does; the others have no exceptions
-# Sources are joined, so the names that one has for itself must differ from those of the others.
+#   CATCHING  code that throws or catches, even in a header; the other groups disable exceptions
+# Sources are compiled together, so file-local names must be unique across files.
 function(kindred_room name)
   cmake_parse_arguments(ARG "" "" "CATCHING;HOT;WARM;COLD;DEPENDS" ${ARGN})
   if(NOT KINDRED_JOIN_ROOMS)
     kindred_library(${name} SOURCES ${ARG_CATCHING} ${ARG_HOT} ${ARG_WARM} ${ARG_COLD} DEPENDS ${ARG_DEPENDS})
-    # Hot sources stay among themselves: what is compiled flat there would take in all the rest.
+    # Keep hot sources in their own unit, or their flattened functions would inline all the other code.
     set_source_files_properties(${ARG_CATCHING} ${ARG_HOT} ${ARG_WARM} ${ARG_COLD} PROPERTIES UNITY_GROUP rest)
     if(ARG_HOT)
       set_source_files_properties(${ARG_HOT} PROPERTIES UNITY_GROUP hot)

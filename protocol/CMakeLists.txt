@@ -1,4 +1,4 @@
-# Each room registers its own library.
+# Each module registers its own library.
 file(GLOB rooms RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
 foreach(list_file ${rooms})
   get_filename_component(room ${list_file} DIRECTORY)

@@ -1,8 +1,7 @@
-// The server's `new` and `delete`. Small blocks go through the thread's BlockCache. Giving 100 MB
-// back to the system takes 10 ms, in which a worker would serve nobody. So a thread of its own does
-// that.
-//
-// Linked into the server alone, with --wrap=free for what its own code frees without delete.
+// The server's global `new` and `delete`. Small blocks go through the thread's BlockCache. Large
+// blocks are freed on a background thread, because returning 100 MB to the system would stall a
+// worker for 10 ms. Only the server links this file. It uses --wrap=free to cover direct calls to
+// free() as well.
 
 #include <malloc.h>
 #include <sys/mman.h>
@@ -25,8 +24,8 @@ namespace {
 
 constexpr size_t kLargeBytes = size_t{16} << 20;
 
-/// The kernel keeps the core while it takes pages back. So it gets a few at a time, unless more
-/// blocks are waiting.
+/// Frees a large block. The kernel does not yield the CPU while it reclaims pages, so release them
+/// a few at a time unless other blocks are queuing up.
 void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
   constexpr size_t kPieceBytes = size_t{2} << 20;
   constexpr size_t kBlocksMax = 4;
@@ -45,14 +44,15 @@ void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
   static std::atomic<size_t> blocks = 0;
   ++blocks;
   try {
-    static auto* const kThread = new kindred::BackgroundThread();  // others may free up to the end
+    // The thread is never destroyed, because other threads may free memory until the process exits.
+    static auto* const kThread = new kindred::BackgroundThread();
     kThread->post([memory] {
       free_in_pieces(memory, blocks);
       --blocks;
     });
   } catch (const std::exception&) {
     --blocks;
-    __real_free(memory);  // no thread or no memory to be had
+    __real_free(memory);  // The task could not be posted, so free the block here.
   }
 }
 

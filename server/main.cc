@@ -1,4 +1,4 @@
-// The composition root: reads the configuration and puts a node together.
+// The server's entry point. It reads the configuration, registers the plugins and runs a node.
 #include <cstdio>
 #include <memory>
 #include <string>
@@ -24,7 +24,7 @@ namespace {
 
 constexpr char kUsage[] =
     "Usage: kindred-server [FILE.conf] [--directive value ...]\n\n"
-    "One node of a Kindred cluster. Directives [and their defaults]:\n";
+    "Runs one node of a Kindred cluster. Directives, with defaults in brackets:\n";
 
 int fail(const std::string& error) {
   std::fprintf(stderr, "%s\n", error.c_str());
@@ -97,7 +97,8 @@ int run_node(const Config& config) {
   const int exit_code = serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
   if (!error.empty()) {
     log->warning(error);
-    return config.logfile.empty() ? exit_code : fail(error);  // one line on the terminal
+    // If the log goes to a file, print the error on the terminal as well.
+    return config.logfile.empty() ? exit_code : fail(error);
   }
   return exit_code;
 }

@@ -4,7 +4,7 @@ const { once } = require("node:events");
 const Redis = require("ioredis");
 
 const CONCURRENCY = 50; // BullMQ jobs that one process adds at once
-const CONNECTIONS = 16; // of one process, in the other workloads
+const CONNECTIONS = 16; // Connections per process in the other workloads
 const REPORT_EVERY_MS = 20;
 const bull = { prefix: process.env.BULL_PREFIX ?? "{bull}", connection: { url: process.env.REDIS_URL } };
 const payload = "x".repeat(100);

@@ -7,8 +7,8 @@
 
 namespace kindred::bench {
 
-// Counts durations in buckets whose width grows with the value: 64 a power of two, so that a
-// quantile is read within 1.6 %. Recording costs one increment.
+// A histogram of durations with 64 buckets for each power of two, so quantiles are accurate to 1.6
+// %.
 class Histogram {
  public:
   void record(uint64_t value, uint64_t times = 1) {
@@ -22,8 +22,8 @@ class Histogram {
     return total_ == 0 ? 0 : static_cast<double>(sum_) / static_cast<double>(total_);
   }
 
-  // The smallest bucket's upper end that at least this share (0 to 1) of the values do not exceed;
-  // 0 when nothing was recorded.
+  // Returns the upper bound of the bucket that holds the quantile `share` (0 to 1), or 0 if the
+  // histogram is empty.
   [[nodiscard]] uint64_t quantile(double share) const {
     const auto wanted = static_cast<uint64_t>(share * static_cast<double>(total_));
     uint64_t seen = 0;
@@ -40,7 +40,8 @@ class Histogram {
   static constexpr int kSubBits = 6;
   static constexpr uint64_t kSub = uint64_t{1} << kSubBits;
 
-  // Values below 64 have a bucket each; above, the leading seven bits name the bucket.
+  // Values below 64 have one bucket each. For larger values, the leading seven bits select the
+  // bucket.
   static size_t bucket_of(uint64_t value) {
     if (value < kSub) {
       return value;

@@ -21,7 +21,7 @@ namespace {
 
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr size_t kPayloadSlack = 64 * 1024;
-constexpr uint64_t kTimerEvent = UINT64_MAX;  // the others are indexes of connections
+constexpr uint64_t kTimerEvent = UINT64_MAX;  // All other event ids are connection indexes.
 constexpr std::string_view kScript = "return redis.call('INCR', KEYS[1])";
 
 uint64_t now_ns() {
@@ -48,7 +48,7 @@ void append_bulk(std::string* out, std::string_view text) {
   out->append("\r\n");
 }
 
-// Random bytes, so that an engine that compresses gains nothing on the others.
+// Returns random bytes, so that an engine with compression has no advantage.
 std::string random_payload(size_t bytes, std::mt19937_64* random) {
   std::string payload(bytes, '\0');
   for (char& byte : payload) {
@@ -176,7 +176,7 @@ std::string Load::handle(uint64_t event, Measured* measured) {
   return error.empty() ? receive(&connections_[event], measured) : error;
 }
 
-// On free connections, as far as the rate allows and the run is not to end.
+// Starts batches on idle connections until the rate limit or the end of the run is reached.
 std::string Load::start_batches() {
   std::string error;
   while (error.empty() && !free_.empty() && (timer_ < 0 || batches_due_ > 0) && more_to_send()) {
@@ -213,7 +213,8 @@ void Load::append_command(Connection* connection) {
     out->append("*4\r\n$4\r\nEVAL\r\n");
     append_bulk(out, kScript);
     append_bulk(out, "1");
-    append_bulk(out, "counter:" + std::string(name));  // not the keys that SET writes
+    // The prefix keeps counters apart from the keys that SET writes.
+    append_bulk(out, "counter:" + std::string(name));
   } else {
     out->append("*3\r\n$3\r\nSET\r\n");
     append_bulk(out, name);
@@ -281,7 +282,7 @@ std::string Load::receive(Connection* connection, Measured* measured) {
         return error;
       }
     }
-    // A short read has emptied the socket; the next edge tells of more.
+    // A short read has drained the socket. The next epoll edge reports more data.
     if (bytes.size() < buffer_.size()) {
       return "";
     }
@@ -289,7 +290,7 @@ std::string Load::receive(Connection* connection, Measured* measured) {
   return "";
 }
 
-// How many commands of a batch are done once so many of its replies have come.
+// Returns how many commands of a batch are complete after this many replies.
 uint64_t Load::done_after(uint64_t replies, uint32_t commands) const {
   if (options_.wait_replicas == 0) {
     return replies;

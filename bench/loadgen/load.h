@@ -14,8 +14,8 @@
 
 namespace kindred::bench {
 
-// What a run measured. Latency counts from the sending of the batch to the reply, or, where WAIT
-// follows, to WAIT's reply: only then is the write where it was asked to be.
+// The results of a run. Latency is measured from sending a batch to the command's reply, or to the
+// reply of the following WAIT if there is one.
 struct Measured {
   uint64_t operations = 0;
   double seconds = 0;
@@ -32,7 +32,8 @@ class Load {
   Load(const Load&) = delete;
   Load& operator=(const Load&) = delete;
 
-  // Connects, runs to the end, fills `measured`. Returns an empty text or what went wrong.
+  // Connects, runs the load and fills in `measured`. Returns an error message, or an empty string
+  // on success.
   [[nodiscard]] std::string run(Measured* measured);
 
  private:
@@ -41,8 +42,8 @@ class Load {
     uint16_t port = 0;
     std::string out;
     size_t sent = 0;
-    uint32_t commands = 0;  // of the batch under way, without WAIT
-    uint64_t seen = 0;      // replies of the batch so far, WAIT's among them
+    uint32_t commands = 0;  // The number of commands in the current batch, excluding WAIT.
+    uint64_t seen = 0;  // The replies received for the batch, including those of WAIT.
     uint64_t due = 0;       // replies still to come
     uint64_t sent_at_ns = 0;
     ReplyCounter replies;
@@ -60,21 +61,21 @@ class Load {
   void append_command(Connection* connection);
   void append_wait(std::string* out) const;
   [[nodiscard]] uint64_t done_after(uint64_t replies, uint32_t commands) const;
-  /// The next key that the connection's node coordinates, as text.
+  /// Returns the next key that the node on this port coordinates.
   [[nodiscard]] std::string_view next_key(uint16_t port);
   [[nodiscard]] bool more_to_send() const;
 
   const Options options_;
   std::mt19937_64 random_;
-  std::string payload_;  // values are slices of it
+  std::string payload_;  // Random bytes from which the values are sliced.
   std::vector<char> buffer_;
-  std::vector<uint16_t> ports_by_slot_;  // empty: any port serves any key
+  std::vector<uint16_t> ports_by_slot_;  // Empty if any port serves any key.
   std::array<char, 32> key_{};
   std::vector<Connection> connections_;
-  std::vector<Connection*> free_;  // without a batch under way
+  std::vector<Connection*> free_;  // The connections that have no batch in flight.
   int epoll_ = -1;
-  int timer_ = -1;            // ticks at the rate, where there is one
-  uint64_t batches_due_ = 0;  // ticks for which no batch has left yet
+  int timer_ = -1;  // The timer that paces batches if --rate is set.
+  uint64_t batches_due_ = 0;  // The timer ticks for which no batch has been sent yet.
   uint64_t issued_ = 0;
   uint64_t deadline_ns_ = 0;
 };

@@ -21,7 +21,7 @@ TEST(HistogramTest, QuantilesAreWithinTheBucketsWidth) {
   }
 }
 
-TEST(HistogramTest, TakesEveryValue) {
+TEST(HistogramTest, RecordsExtremeValues) {
   Histogram histogram;
   EXPECT_EQ(histogram.quantile(0.5), 0u);
   histogram.record(0);
@@ -31,7 +31,7 @@ TEST(HistogramTest, TakesEveryValue) {
   EXPECT_EQ(histogram.quantile(0.5), UINT64_MAX);
 }
 
-TEST(ReplyCounterTest, CountsTheSameHoweverTheStreamIsCut) {
+TEST(ReplyCounterTest, CountDoesNotDependOnChunkBoundaries) {
   const std::string stream =
       "+OK\r\n$5\r\na\r\nb\n\r\n$-1\r\n:12\r\n$0\r\n\r\n-NOQUORUM write\r\n+OK\r\n";
   for (size_t first = 0; first <= stream.size(); ++first) {
@@ -48,7 +48,7 @@ TEST(ReplyCounterTest, CountsTheSameHoweverTheStreamIsCut) {
   }
 }
 
-TEST(OptionsTest, ReadsWhatItIsGiven) {
+TEST(OptionsTest, ParsesCommonOptions) {
   Options options;
   EXPECT_EQ(parse_options({"--ports", "7001,7002", "--pipeline", "16", "--command", "get",
                            "--seconds", "0.5", "--wait", "1"},
@@ -61,7 +61,7 @@ TEST(OptionsTest, ReadsWhatItIsGiven) {
   EXPECT_EQ(options.wait_replicas, 1u);
 }
 
-TEST(OptionsTest, ReadsARateOfScripts) {
+TEST(OptionsTest, ParsesRateAndScriptCommand) {
   Options options;
   EXPECT_EQ(parse_options({"--ports", "1", "--seconds", "1", "--command", "script", "--rate", "50"},
                           &options),
@@ -72,7 +72,7 @@ TEST(OptionsTest, ReadsARateOfScripts) {
   EXPECT_EQ(parse_options({"--command", "del"}, &options), "--command del is not understood");
 }
 
-TEST(OptionsTest, ReadsWhoHasWhichSlots) {
+TEST(OptionsTest, ParsesSlotRanges) {
   Options options;
   ASSERT_EQ(
       parse_options({"--ports", "7001", "--seconds", "1", "--slots", "0-99:7001,100-16383:7002"},
@@ -89,7 +89,7 @@ TEST(OptionsTest, ReadsWhoHasWhichSlots) {
   }
 }
 
-TEST(OptionsTest, SaysWhatIsWrong) {
+TEST(OptionsTest, ReportsInvalidArguments) {
   const auto problem = [](const std::vector<std::string_view>& arguments) {
     Options options;
     return parse_options(arguments, &options);

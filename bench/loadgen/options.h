@@ -17,25 +17,26 @@ struct SlotOwner {
 
 // What one run of the load generator does.
 struct Options {
-  std::vector<uint16_t> ports;  // on 127.0.0.1; connections are dealt to them in turn
-  // The coordinator of each range of slots, as a cluster client has it from CLUSTER SLOTS: a
-  // request goes to its key's own. Empty: any port serves any key.
+  /// Ports on 127.0.0.1, which are assigned to connections round-robin.
+  std::vector<uint16_t> ports;
+  // The port for each slot range, as in CLUSTER SLOTS. Each request goes to the port of its key's
+  // slot. If empty, any port serves any key.
   std::vector<SlotOwner> slots;
   uint32_t connections = 50;
   uint32_t pipeline = 1;
   uint32_t value_bytes = 100;
   uint32_t keys = 100000;
   Command command = Command::kSet;
-  uint32_t wait_replicas = 0;  // above 0: WAIT for so many follows each batch
-  bool wait_each = false;      // and then follows each command
+  uint32_t wait_replicas = 0;  // If not 0, each batch ends with a WAIT for this many replicas.
+  bool wait_each = false;  // Send that WAIT after each command instead.
   bool fill = false;           // SET each key once, in order, instead of random keys
-  uint64_t requests = 0;       // ends after so many; 0: after seconds
+  uint64_t requests = 0;  // The number of requests to send, or 0 to run for `seconds`.
   double seconds = 0;
-  uint32_t rate = 0;  // batches a second, of all connections together; 0: as fast as they go
+  uint32_t rate = 0;  // Batches per second over all connections, or 0 for no limit.
   uint64_t prng_seed = 1;
 };
 
-// Reads the command line into `options`. Returns an empty text, or what is wrong with it.
+// Parses the command line into `options`. Returns an error message, or an empty string on success.
 [[nodiscard]] std::string parse_options(const std::vector<std::string_view>& arguments,
                                         Options* options);
 

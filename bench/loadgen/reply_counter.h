@@ -10,8 +10,8 @@
 
 namespace kindred::bench {
 
-// Counts whole RESP2 replies in a byte stream without keeping them. Knows what the measured
-// commands answer: lines and bulk strings, no arrays.
+// Counts complete RESP2 replies in a byte stream without storing them. It supports single-line
+// replies and bulk strings, but not arrays.
 class ReplyCounter {
  public:
   // Takes the next bytes of the stream; returns how many replies ended in them.

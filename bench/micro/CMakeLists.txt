@@ -1,4 +1,4 @@
-# Google Benchmark on the pieces that every request passes: bench/micro/README.md.
+# Microbenchmarks of the code that every request runs: bench/micro/README.md.
 find_package(benchmark REQUIRED)
 
 function(kindred_micro name)

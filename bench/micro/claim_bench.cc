@@ -1,4 +1,4 @@
-// Dealing out partitions: a new cluster, and one member more.
+// Benchmarks the ring claim for a new cluster and for adding one member.
 
 #include <benchmark/benchmark.h>
 

@@ -1,4 +1,4 @@
-// Joining two copies' states of one key.
+// Benchmarks merging two replicas' states of one key.
 
 #include <benchmark/benchmark.h>
 
@@ -16,7 +16,7 @@ NewVersion version(const Dot& dot, std::string_view value) {
   return {.dot = dot, .value = Value::borrowed(value)};
 }
 
-// A key that `writes` SETs by three actors in turn have overwritten.
+// Returns the state after `writes` SETs by three alternating actors.
 State register_state(int64_t writes, std::string_view value) {
   State state;
   for (int64_t write = 1; write <= writes; ++write) {

@@ -1,4 +1,4 @@
-// A key's state to the bytes that engines and peers keep, and back.
+// Benchmarks encoding and decoding a key's state as a record.
 
 #include <benchmark/benchmark.h>
 

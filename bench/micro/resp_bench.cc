@@ -1,4 +1,4 @@
-// Requests in, replies out: a pipeline as one read brings it.
+// Benchmarks parsing pipelined requests and writing their replies.
 
 #include <benchmark/benchmark.h>
 
@@ -36,7 +36,7 @@ void parse_pipeline(benchmark::State& state) {
       ++parsed;
     }
     if (parsed != state.range(0)) {
-      state.SkipWithError("the pipeline was not parsed whole");
+      state.SkipWithError("the pipeline was not parsed completely");
     }
   }
   state.SetItemsProcessed(state.iterations() * state.range(0));

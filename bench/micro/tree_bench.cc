@@ -1,4 +1,4 @@
-// What a write costs a partition's Merkle tree, and what an exchange asks of it.
+// Benchmarks Merkle tree updates by writes and lookups by anti-entropy.
 
 #include <benchmark/benchmark.h>
 
@@ -7,7 +7,7 @@
 namespace kindred {
 namespace {
 
-// Any sequence without structure: Weyl's, with the golden ratio.
+// A Weyl sequence with the golden ratio spreads the keys evenly.
 constexpr uint64_t kStride = 0x9e3779b97f4a7c15ULL;
 constexpr SlotRange kSlots{1024, 1087};
 
@@ -22,7 +22,7 @@ void tree_update(benchmark::State& state) {
 }
 BENCHMARK(tree_update)->Arg(6)->Arg(14)->Arg(20);
 
-// All nodes of a level, as a question for the children of nodes that differ.
+// Reads all nodes of one level, as anti-entropy does below nodes that differ.
 void tree_nodes(benchmark::State& state) {
   const MerkleTree tree(kSlots, static_cast<uint8_t>(state.range(0)));
   for (auto _ : state) {

@@ -1,4 +1,4 @@
-# What repair costs, counted in one process: docs/design/anti-entropy.md.
+# Measures the cost of repair in one process: docs/design/anti-entropy.md.
 add_executable(kindred-repair main.cc pair.cc)
 target_include_directories(kindred-repair PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(kindred-repair PRIVATE kindred_shard kindred_peer kindred_record)

@@ -1,4 +1,5 @@
-// What repair costs by how much differs: kindred-repair [KEYS]. One line of JSON.
+// Measures how the cost of repair depends on the number of differing keys, and prints one line of
+// JSON. Usage: kindred-repair [KEYS]
 
 #include <cstdlib>
 #include <ctime>
@@ -11,7 +12,7 @@ namespace {
 constexpr uint64_t kKeys = 1'000'000;
 constexpr uint64_t kDiffering[] = {0, 1, 10, 100, 1000, 10'000, 100'000, 500'000};
 
-/// Of this process's time on a processor.
+/// Returns the CPU time that this process has used since `begin`.
 double ms_since(std::clock_t begin) {
   return 1000.0 * static_cast<double>(std::clock() - begin) / CLOCKS_PER_SEC;
 }

@@ -20,9 +20,9 @@ namespace kindred::bench {
 namespace {
 
 constexpr size_t kValueBytes = 100;
-constexpr NodeId kWriter = 9;  // hands in what makes the sides differ
+constexpr NodeId kWriter = 9;  // The fictitious sender of the writes that make the nodes differ.
 
-/// What is measured is wrong: says so and ends the program.
+/// Prints why the measurement is invalid and exits.
 [[noreturn]] void give_up(const char* what) {
   std::fprintf(stderr, "kindred-repair: %s\n", what);
   std::exit(1);
@@ -36,7 +36,8 @@ std::string stored_key(const KeyRef& key) {
 
 ShardConfig unhurried() {
   ShardConfig config;
-  config.background_bytes_per_s = 1ULL << 40;  // bytes are counted here, not time
+  // No throttling, because elapsed time is not measured.
+  config.background_bytes_per_s = 1ULL << 40;
   return config;
 }
 
@@ -47,7 +48,7 @@ Side::Side(Pair& pair, NodeId id) : pair_(pair), id_(id), shard_(unhurried(), id
 void Side::hold(const KeyRef& key, const State& state) {
   encode_record(key, state, &engine_[stored_key(key)]);
   if (!shard_.count_existing(key, state, pair_.now_)) {
-    give_up("a key does not count");
+    give_up("the shard rejected an existing key");
   }
 }
 
@@ -68,7 +69,7 @@ LoadStatus Side::try_load(const KeyRef& key, State* state) {
 }
 
 void Side::load(const KeyRef&, StoreToken) {
-  give_up("a map is never waited for");
+  give_up("unexpected asynchronous load");
 }
 
 StoreStatus Side::store(const KeyRef& key, std::string_view record, Durability, StoreToken) {

@@ -12,28 +12,28 @@
 
 #include "replication/shard/shard.h"
 
-// Two nodes in one process, all partitions of which each holds: what it costs to make their copies
-// equal. Everything between them passes through the bytes of peer frames, which are counted.
+// Measures the cost of repair between two nodes in one process, each of which holds all partitions.
+// Their messages are encoded as peer frames, and the bytes are counted.
 
 namespace kindred::bench {
 
-/// Bytes between the two, by what they are for, and messages.
+/// The traffic between the two nodes.
 struct Traffic {
   uint64_t comparing_bytes = 0;  // trees, and lists of keys with their digests
-  uint64_t state_bytes = 0;      // of keys that differ, and their acknowledgements
+  uint64_t state_bytes = 0;  // the states of differing keys, and their acknowledgements
   uint64_t messages = 0;
 };
 
 class Pair;
 
-/// A node with one shard over an engine that is a map. Storage answers after the step.
+/// A node with one shard and a map as its engine. Range reads complete after the current step.
 class Side final : public ShardPorts {
  public:
   Side(Pair& pair, NodeId id);
 
   Shard& shard() { return shard_; }
   std::map<std::string, std::string>& engine() { return engine_; }
-  /// What it held before it started.
+  /// Stores a record as if the node had found it at startup.
   void hold(const KeyRef& key, const State& state);
 
   std::string_view encode(const KeyRef& key, const State& state) override;
@@ -71,16 +71,16 @@ class Pair {
  public:
   static constexpr uint32_t kPartitions = 256;
 
-  /// Both hold the same keys, with values of 100 bytes.
+  /// Creates two nodes that hold the same keys, with 100-byte values.
   explicit Pair(uint64_t keys);
   Pair(const Pair&) = delete;
   Pair& operator=(const Pair&) = delete;
 
-  /// Writes that many keys anew at one side or the other.
+  /// Overwrites this many keys, each on only one of the nodes.
   void make_differ(uint64_t keys);
   /// RING REPAIR of every partition. Returns how many keys were repaired.
   uint64_t repair();
-  /// What finding the differences costs without trees: one side lists all its keys for the other.
+  /// Makes one node list all its keys for the other. This is the baseline without Merkle trees.
   void list_all();
 
   bool are_equal() { return sides_[0].engine() == sides_[1].engine(); }
@@ -103,7 +103,7 @@ class Pair {
   uint64_t written_ms_ = 1'600'000'000'000;
   Traffic traffic_;
   std::map<RepairToken, RepairReport> reports_;
-  std::function<void(const KeyDigestsReply&)> listed_;  // set: list_all() is under way
+  std::function<void(const KeyDigestsReply&)> listed_;  // Set while list_all() runs.
   std::array<Side, 2> sides_;
 };
 

@@ -1,7 +1,7 @@
-"""What repair costs: ./kindred bench repair [--keys N] [--save].
+"""Measures anti-entropy traffic: ./kindred bench repair [--keys N] [--save].
 
-Two copies of N keys (a million), of which some differ, are made equal by the server's own exchange;
-bytes are those of peer frames. --save writes bench/baselines/repair.json and the picture of
+The server's repair code reconciles two replicas of N keys (a million by default), and the bytes of
+the peer frames are counted. --save writes bench/baselines/repair.json and the chart in
 docs/design/anti-entropy.md.
 """
 
@@ -18,7 +18,7 @@ IMAGE = ROOT / "docs" / "img" / "repair-cost.svg"
 
 
 def bytes_alone(found):
-    """Without times: the same on every machine."""
+    """Drops the timings, so that the results are the same on every machine."""
     rows = [{name: value for name, value in row.items() if name != "cpu_ms"}
             for row in found["rows"]]
     return {"keys": found["keys"], "plain_bytes": found["plain_bytes"], "rows": rows}
@@ -31,7 +31,8 @@ def draw(found, path):
     matplotlib.rcParams.update({"svg.hashsalt": "kindred", "font.family": "sans-serif"})
     figure, axes = pyplot.subplots(figsize=(7.5, 4.5))
     rows = found["rows"]
-    differing = [max(row["differing"], 0.3) for row in rows]  # a place on the scale for none
+    # Zero cannot be shown on a logarithmic axis.
+    differing = [max(row["differing"], 0.3) for row in rows]
     axes.plot(differing, [row["tree_bytes"] for row in rows], color="#33658a", marker="o",
               markersize=4, label="comparing by trees")
     axes.plot(differing, [found["plain_bytes"]] * len(rows), color="#c44536", linestyle="--",

@@ -1,4 +1,4 @@
-# What the ring's mathematics says about a cluster, without one: docs/sizing.md.
+# Computes the balance and costs of a ring without running a cluster: docs/sizing.md.
 kindred_library(kindred_ringsim
   SOURCES efficiency.cc gossip.cc gossip_world.cc hot_keys.cc loads.cc moves.cc options.cc table.cc
   DEPENDS kindred_membership kindred_ring)

@@ -17,7 +17,7 @@
 namespace kindred::bench {
 namespace {
 
-constexpr double kEfficiencyWanted = 0.9;  // of what the finest ring reaches
+constexpr double kEfficiencyWanted = 0.9;  // Relative to the largest partition count.
 constexpr double kZonesMatterBelow = 0.97;
 constexpr std::uint32_t kTokenCounts[] = {1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1000};
 constexpr std::uint32_t kPartitionCounts[] = {30, 64, 128, 256, 512, 1024, 2048, 4096, 8192, 16384};
@@ -27,7 +27,7 @@ struct Spread {
   double least = 1;
 };
 
-// Of the efficiencies of `draws` clusters.
+// Returns the mean and minimum efficiency of `draws` random clusters.
 template <typename EfficiencyOf>
 Spread over_draws(std::uint32_t draws, EfficiencyOf efficiency_of) {
   Spread spread;
@@ -74,7 +74,7 @@ struct Growth {
   double firsts = 1;
 };
 
-// The worst efficiency at any size up to `most` nodes, by the shares that the claim deals out.
+// Returns the worst efficiency of the ring claim at any cluster size up to `most`.
 Growth worst_while_growing(const Options& options, std::uint32_t nodes, std::uint32_t most,
                            std::uint32_t partition_count) {
   Growth worst;
@@ -95,7 +95,8 @@ Growth worst_while_growing(const Options& options, std::uint32_t nodes, std::uin
   return worst;
 }
 
-// The smallest count that comes near the finest ring, which zones of unequal size may hold down.
+// Recommends the smallest partition count that is nearly as efficient as the largest. Zones of
+// unequal size may limit both.
 std::string advice(const Table& table, std::uint32_t nodes, std::uint32_t most) {
   const std::size_t finest = table.rows.size() - 1;
   const auto is_near = [&](std::size_t row, const char* column) {
@@ -109,11 +110,11 @@ std::string advice(const Table& table, std::uint32_t nodes, std::uint32_t most) 
   text << "Advice: " << table.number(row, "partitions") << " partitions. At any size from " << nodes
        << " to " << most << " nodes the average node then has at least "
        << std::lround(kEfficiencyWanted * 100)
-       << " % of the hottest one's load, copies and first places alike";
+       << " % of the busiest node's load, as a replica and as the first replica";
   const double bound = table.number(finest, "efficiency_grown");
   if (bound < kZonesMatterBelow) {
-    text << ", as far as zones allow: while they are of unequal size, " << std::setprecision(2)
-         << bound << " of the copies is the best";
+    text << ", as far as zones allow. While they differ in size, " << std::setprecision(2)
+         << bound << " is the best possible efficiency";
   }
   text << '.';
   return text.str();
@@ -132,7 +133,7 @@ Table figure8(const Options& options) {
     const double found = efficiency(loads(ring, members).copies);
     add_row(table, "3: balanced", partition_count, partition_count, {found, found});
   }
-  table.remark = "parameter: tokens a node (1, 2), partitions (3). Mean and least of " +
+  table.remark = "parameter: tokens per node (strategies 1, 2) or partitions (3). Mean and minimum of " +
                  std::to_string(options.draws) + " draws of tokens.";
   return table;
 }

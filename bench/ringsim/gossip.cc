@@ -16,12 +16,12 @@ constexpr uint64_t kSettleMs = 60'000;
 constexpr uint64_t kQuietMs = 20'000;
 constexpr uint64_t kPauseMs = 10'000;
 constexpr uint32_t kTrials = 5;
-// A peer frame's header, those of TCP and IP, and what gossip carries besides.
+// The overhead per message: the frame header, the TCP and IP headers, and the other gossip fields.
 constexpr double kFrameBytes = 48 + 52 + 62;
 
 struct Figures {
   double all_up_ms = 0;
-  double bytes_s = 0;  // a node
+  double bytes_s = 0;  // per node
   double messages_s = 0;
   double spread_ms = 0;
   double hang_first_ms = 0;
@@ -30,7 +30,7 @@ struct Figures {
   double death_all_ms = 0;
   double cut_all_ms = 0;
   double healed_ms = 0;
-  double heal_bytes = 0;  // a node
+  double heal_bytes = 0;  // per node
   double false_changes = 0;
 };
 
@@ -66,7 +66,7 @@ class Trial {
   double until(const Predicate& holds) {
     return static_cast<double>(world_.run_until(holds, kWaitMsMax));
   }
-  // A look that costs as much as there are nodes is had once for so many steps.
+  // Like until(), but evaluates the predicate only periodically, because it visits every node.
   double sampled(const Predicate& holds) {
     uint64_t steps = 0;
     return until([&] { return ++steps % (nodes_ / 4 + 1) == 0 && holds(); });
@@ -159,10 +159,10 @@ Table gossip(const Options& options) {
                           found.heal_bytes, found.false_changes});
   }
   table.remark =
-      "A node sends messages_s and bytes_s (frames, TCP and IP included) while nothing happens. "
-      "spread: a word reaches all. hang: the first (mean) and the last (worst of 5) to notice. "
-      "death: no link breaks; back: the last to see it return. cut: in halves, for a minute; "
-      "heal_bytes: a node, without frames. false_changes: of nodes that had no fault.";
+      "messages_s, bytes_s: idle traffic per node, with headers. spread: an update reaches all. "
+      "hang: first (mean) and last (worst of 5) detection. death: a crash without a TCP reset. "
+      "back: all see the restart. cut: a one-minute network partition into halves. "
+      "heal_bytes: per node, without headers. false_changes: false alarms about healthy nodes.";
   return table;
 }
 

@@ -5,9 +5,9 @@
 
 namespace kindred::bench {
 
-/// What the server's own SWIM machine does in clusters of several sizes (or of --nodes alone): what
-/// it sends while nothing happens, how fast a word spreads, when all know of a hang, of a silent
-/// death, of a cut in halves and of its end. Times in milliseconds of virtual time.
+/// Runs the server's SWIM implementation at several cluster sizes, or only at --nodes. Measures
+/// idle traffic, how fast an update spreads, and how fast all nodes detect a hang, a crash, a
+/// network partition and its end. Times are in virtual milliseconds.
 Table gossip(const Options& options);
 
 }  // namespace kindred::bench

@@ -94,7 +94,7 @@ bool GossipWorld::step() {
   now_us_ = event.at_us;
   Node& node = nodes_[event.node];
   if (event.message == kTick && event.at_us != node.tick_us) {
-    return false;  // another tick took its place
+    return false;  // The tick has been rescheduled.
   }
   if (node.hangs) {
     node.waiting.push_back(event);

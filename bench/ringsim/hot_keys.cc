@@ -29,7 +29,7 @@ std::vector<SlotIndex> slots_of_keys(std::uint64_t keys) {
 }
 
 struct Traffic {
-  std::vector<double> by_slot;  // shares, together 1
+  std::vector<double> by_slot;  // Each slot's share of the requests.
   double hottest_key = 0;
 };
 
@@ -48,8 +48,8 @@ Traffic traffic(const std::vector<SlotIndex>& slot_by_rank, double exponent) {
   return found;
 }
 
-// The hottest node's load over the average where each request goes to the first `serving` places,
-// in equal parts.
+// Returns the busiest node's load relative to the average, if requests are spread evenly over the
+// first `serving` replicas.
 double hottest_over_mean(const Ring& ring, std::size_t nodes, const Traffic& found,
                          std::size_t serving) {
   std::unordered_map<NodeId, double> loads;
@@ -86,8 +86,8 @@ Table hot_keys(const Options& options) {
                           hottest_over_mean(tokens, nodes, found, options.replicas)});
   }
   table.remark =
-      "hottest_key: its share of the requests. Then the hottest node's load over the average: all "
-      "reads at first places, reads spread over the copies, and these on random tokens.";
+      "hottest_key: its share of requests. Other columns: the busiest node's load over the mean, "
+      "with reads at the first replica, at all replicas, and at all replicas with random tokens.";
   return table;
 }
 

@@ -5,9 +5,9 @@
 
 namespace kindred::bench {
 
-/// The hottest node's load over the average, by the exponent of Zipf's law: the key of rank r is
-/// asked for 1/r^exponent as often as the first. For reads at the first place, for reads spread
-/// over the copies, and for a strategy of random tokens beside them.
+/// Reports the busiest node's load relative to the average, for several Zipf exponents. The key of
+/// rank r gets 1/r^exponent of the first key's requests. Compares reads at the first replica, reads
+/// spread over all replicas, and placement by random tokens.
 Table hot_keys(const Options& options);
 
 }  // namespace kindred::bench

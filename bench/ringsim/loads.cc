@@ -57,7 +57,7 @@ Loads loads(const TokenRing& tokens, std::span<const ClaimMember> members, std::
   Account account(members);
   std::uint64_t previous = tokens.position(tokens.token_count() - 1);
   for (std::size_t token = 0; token < tokens.token_count(); ++token) {
-    const std::uint64_t width = tokens.position(token) - previous;  // around the ring
+    const std::uint64_t width = tokens.position(token) - previous;  // Wraps around the ring.
     account.serve(tokens.preference_list(token, replicas),
                   std::ldexp(static_cast<double>(width), -64));
     previous = tokens.position(token);

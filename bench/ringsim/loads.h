@@ -10,19 +10,19 @@
 
 namespace kindred::bench {
 
-/// Nodes of equal weight in zones as even as can be. Their ids, and so their tokens, differ from
-/// draw to draw.
+/// Returns nodes of equal weight, spread evenly over the zones. `draw` seeds their ids, and thus
+/// their tokens.
 std::vector<ClaimMember> cluster(std::uint32_t nodes, std::uint32_t zones, std::uint64_t draw);
 
-/// The load of each member, in the order of `members`, under requests that are even over the keys.
-/// As shares: all together 1.
+/// Each member's share of a uniform load, in the order of `members`. The shares sum to 1.
 struct Loads {
-  std::vector<double> copies;  // each request is served by all N, as writes are
-  std::vector<double> firsts;  // each by the first place alone, as cluster clients' reads are
+  std::vector<double> copies;  // If all N replicas serve each request, as for writes.
+  /// If only the first replica serves it, as for cluster clients' reads.
+  std::vector<double> firsts;
 };
 
 Loads loads(const Ring& ring, std::span<const ClaimMember> members);
-/// Of strategy 1 as it is, with ranges of any width.
+/// Computes the loads of Dynamo's strategy 1 exactly, without rounding ranges to slots.
 Loads loads(const TokenRing& tokens, std::span<const ClaimMember> members, std::uint32_t replicas);
 
 /// Average load over the highest: 1 is perfect (Dynamo paper, section 6.2).

@@ -1,4 +1,5 @@
-// What the ring's mathematics says about a cluster: kindred-ringsim without arguments tells how.
+// Computes the balance and costs of a ring without running a cluster. Run kindred-ringsim without
+// arguments for usage.
 
 #include <iostream>
 #include <string>

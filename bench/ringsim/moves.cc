@@ -18,7 +18,7 @@ struct Strategy {
   std::string name;
   std::unique_ptr<Placement> placement;
   std::uint32_t partition_count;
-  double ranges_cut;  // by one node's tokens, counted once a holder
+  double ranges_cut;  // The ranges that one node's tokens split, counted once per replica.
 };
 
 std::vector<Strategy> strategies(const Options& options) {
@@ -32,7 +32,7 @@ std::vector<Strategy> strategies(const Options& options) {
 }
 
 struct Change {
-  double moved = 0;  // as a share of all copies
+  double moved = 0;  // as a share of all replicas
   double givers = 0;
   double takers = 0;
   double balance = 0;  // efficiency afterwards
@@ -90,14 +90,14 @@ Table moves(const Options& options) {
       const Ring before = strategy.placement->place(nullptr, fewer, params);
       const Ring joined = strategy.placement->place(&before, more, params);
       joins.push_back(change(before, joined, more));
-      // Another than the one that came, so that a leave is not merely a join undone.
+      // Remove a different node, so that the leave does not simply undo the join.
       more.erase(more.begin() + draw % nodes);
       leaves.push_back(change(joined, strategy.placement->place(&joined, more, params), more));
     }
     add_row(table, strategy, "join", 1.0 / (nodes + 1), joins);
     add_row(table, strategy, "leave", 1.0 / (nodes + 1), leaves);
   }
-  table.remark = "moved: share of all copies; least: the joiner's or leaver's even share.";
+  table.remark = "moved: share of all replicas; least: one node's even share.";
   return table;
 }
 

@@ -5,9 +5,9 @@
 
 namespace kindred::bench {
 
-/// What one node's joining and leaving costs under each strategy: copies moved, the least that an
-/// even share takes, the balance afterwards, how many nodes give or take, and how many ranges the
-/// holders have to scan and summarise anew because a token cuts them.
+/// Reports the cost of one join and one leave under each strategy: the replicas moved, the minimum
+/// for an even share, the resulting balance, the numbers of sending and receiving nodes, and the
+/// ranges that must be rescanned because a token splits them.
 Table moves(const Options& options);
 
 }  // namespace kindred::bench

@@ -70,14 +70,14 @@ std::string parse_options(const std::vector<std::string_view>& arguments, Option
 std::string_view usage() {
   return R"(kindred-ringsim COMMAND [--json] [OPTION VALUE ...]
 
-  partitions  how many partitions for a cluster     --nodes 12 --replicas 3 --zones 1 --grow 4
-  figure8     balance against size of metadata, by the paper's three strategies
+  partitions  recommend a partition count           --nodes 12 --replicas 3 --zones 1 --grow 4
+  figure8     balance versus metadata size for the Dynamo paper's three strategies
                                                     --nodes 30 --replicas 3 --draws 50
   hot-keys    load by node under Zipf's law         --nodes 12 --replicas 3 --partitions 256
                                                     --keys 1000000
-  moves       what a join and a leave move          --nodes 30 --replicas 3 --partitions 1024
+  moves       data moved by a join and a leave      --nodes 30 --replicas 3 --partitions 1024
                                                     --tokens 100 --draws 50
-  gossip      what probes and words cost, and how fast they are, from 3 to 1,000 nodes: a minute
+  gossip      gossip traffic and failure detection times for 3 to 1,000 nodes (takes a minute)
                                                     --nodes 100 for one size
 )";
 }

@@ -1,4 +1,4 @@
-"""The pictures of docs/sizing.md, from what kindred-ringsim found."""
+"""Draws the charts of docs/sizing.md from the output of kindred-ringsim."""
 
 import matplotlib
 

@@ -1,4 +1,4 @@
-// Small runs of every command, held against what can be worked out by hand.
+// Compares small runs of every command with results calculated by hand.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -41,7 +41,7 @@ std::vector<std::size_t> rows_of(const Table& table, const std::string& name) {
   return found;
 }
 
-TEST(Ringsim, LoadsAddUpToOneAndExactRangesAreThoseOfFineSlots) {
+TEST(Ringsim, LoadsSumToOneAndSlotsApproximateTokenRanges) {
   const auto members = cluster(9, 3, 7);
   const Loads exact = loads(TokenRing(members, 8), members, 3);
   const Loads rounded = loads(TokenRanges(8).place(nullptr, members, {kSlotCount, 3}), members);
@@ -67,7 +67,7 @@ TEST(Ringsim, BalanceBeatsTokensForTheSameMetadata) {
   const auto balanced = rows_of(table, "3: balanced");
   ASSERT_EQ(ranges.size(), 11u);
   ASSERT_EQ(balanced.size(), 10u);
-  // 30 nodes with one token each: far from even; a thousand tokens: nearly.
+  // Thirty nodes are badly balanced with one token each, and well balanced with a thousand.
   EXPECT_LT(table.number(ranges.front(), "efficiency"), 0.6);
   EXPECT_GT(table.number(ranges.back(), "efficiency"), 0.85);
   EXPECT_GT(table.number(balanced.back(), "efficiency"), 0.999);
@@ -87,20 +87,19 @@ TEST(Ringsim, AdviceIsTheSmallestCountThatStaysEven) {
   EXPECT_EQ(table.number(0, "efficiency_first"), 1);
   EXPECT_EQ(table.number(0, "ring_bytes"), 16 * 3 * 8);
   EXPECT_THAT(table.remark, HasSubstr("Advice: 16 partitions."));
-  options.grow = 2;  // 5, 6 and 7 nodes divide nothing evenly
+  options.grow = 2;  // No power of two divides evenly among 5, 6 or 7 nodes.
   EXPECT_THAT(bench::partitions(options).remark, HasSubstr("Advice: 64 partitions."));
-  EXPECT_THAT(bench::partitions(options).remark, testing::EndsWith("first places alike."));
-  options.zones = 3;  // of five nodes, one is alone in its zone and has a copy of everything
-  EXPECT_THAT(bench::partitions(options).remark, HasSubstr("0.6 of the copies is the best"));
+  EXPECT_THAT(bench::partitions(options).remark, testing::EndsWith("as the first replica."));
+  options.zones = 3;  // Of five nodes, one is alone in its zone and holds every partition.
+  EXPECT_THAT(bench::partitions(options).remark, HasSubstr("0.6 is the best possible efficiency"));
 }
 
-TEST(Ringsim, HotKeysHeatOneNodeUnlessReadsAreSpread) {
+TEST(Ringsim, HotKeysOverloadOneNodeUnlessReadsAreSpread) {
   const Table table = hot_keys(small());
   EXPECT_DOUBLE_EQ(table.number(0, "hottest_key"), 1.0 / 20'000);
   EXPECT_LT(table.number(0, "first_place"), 1.1);
   const std::size_t last = table.rows.size() - 1;
-  // The hottest of 20,000 keys takes a third of all requests at 1.4, so its node far more than
-  // the average of six.
+  // At exponent 1.4, the hottest key gets a third of all requests, far more than one node's share.
   EXPECT_GT(table.number(last, "first_place"), 6 * table.number(last, "hottest_key"));
   EXPECT_LT(table.number(last, "spread"), table.number(last, "first_place"));
 }
@@ -117,7 +116,7 @@ TEST(Ringsim, ABalancedJoinMovesTheJoinersShare) {
   EXPECT_EQ(table.number(join, "ranges_cut"), 48);
 }
 
-TEST(Ringsim, GossipOfTwentyIsQuickAndCalm) {
+TEST(Ringsim, TwentyNodesDetectFailuresQuicklyWithoutFalseAlarms) {
   Options options;
   options.nodes = 20;
   const Table table = gossip(options);
@@ -128,11 +127,11 @@ TEST(Ringsim, GossipOfTwentyIsQuickAndCalm) {
   EXPECT_LE(table.number(0, "cut_all_ms"), 3'500);
   EXPECT_LE(table.number(0, "healed_ms"), 3'000);
   EXPECT_LE(table.number(0, "spread_ms"), 2'500);
-  // Six questions and six answers, twice a second, and a digest now and then.
+  // Each node sends six pings and six acks twice a second, and an occasional digest.
   EXPECT_THAT(table.number(0, "messages_s"), DoubleNear(24.5, 0.5));
 }
 
-TEST(Ringsim, TablesAreReadableByPeopleAndPrograms) {
+TEST(Ringsim, PrintsTablesAsTextAndJson) {
   const Table table{{"name", "value"}, {{"a", 0.5}, {"b", 12.0}}, "So it is."};
   std::ostringstream text;
   print_text(table, text);

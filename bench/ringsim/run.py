@@ -1,4 +1,4 @@
-"""The ring worked out: ./kindred bench ringsim [--save | COMMAND [OPTION VALUE ...]].
+"""Runs the ring simulator: ./kindred bench ringsim [--save | COMMAND [OPTION VALUE ...]].
 
 With a command, such as `partitions --nodes 12 --replicas 3`, prints what kindred-ringsim answers.
 Without one, prints all of them; --save also writes bench/baselines/ringsim.json and the pictures
@@ -18,7 +18,7 @@ COMMANDS = ("figure8", "partitions", "hot-keys", "moves", "gossip")
 
 
 def rows(command):
-    """What the program finds with its defaults: a list of dictionaries."""
+    """Returns the simulator's results for its default options, as a list of dictionaries."""
     out = subprocess.run([PROGRAM, command, "--json"], check=True, text=True,
                          stdout=subprocess.PIPE).stdout
     return json.loads(out)

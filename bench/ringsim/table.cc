@@ -20,7 +20,7 @@ std::string text_of(const Cell& cell) {
   return text != nullptr ? *text : text_of(std::get<double>(cell));
 }
 
-// Names and columns are this program's own words, without a character to escape.
+// All strings come from this program and need no escaping.
 std::string json_of(const Cell& cell) {
   const bool is_text = std::holds_alternative<std::string>(cell);
   return is_text ? '"' + text_of(cell) + '"' : text_of(cell);

@@ -9,19 +9,19 @@ namespace kindred::bench {
 
 using Cell = std::variant<std::string, double>;
 
-/// What a command found: rows of named figures.
+/// The output of a command.
 struct Table {
   std::vector<std::string> columns;
   std::vector<std::vector<Cell>> rows;
-  std::string remark;  // a sentence for people, below the rows; may be empty
+  std::string remark;  // An optional note that is printed below the rows.
 
-  /// The cell of a numeric column; the column exists.
+  /// Returns a cell of a numeric column, which must exist.
   double number(std::size_t row, const std::string& column) const;
 };
 
-/// Columns aligned, for people.
+/// Prints the table with aligned columns.
 void print_text(const Table& table, std::ostream& out);
-/// An array of objects, one a row.
+/// Prints the table as a JSON array with one object per row.
 void print_json(const Table& table, std::ostream& out);
 
 }  // namespace kindred::bench

@@ -2,8 +2,8 @@
 
     python3 cart.py --nodes 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --rounds 1000
 
-In every round both shoppers of a cart add an item each, and one of them takes an earlier one out.
-At the end each cart has what was added and not taken out.
+In every round both shoppers of a cart add an item each, and one of them removes an earlier item.
+At the end the program checks the contents of every cart.
 """
 
 import argparse
@@ -16,45 +16,44 @@ ATTEMPTS = 60
 
 
 class Shopper:
-    """Asks one node, and the next one when that doesn't answer. Adding an item or taking it out may
-    be done twice without harm."""
+    """A client that fails over to the next node. Its commands are idempotent, so retries are safe."""
 
     def __init__(self, nodes, first):
         self._clients = [redis.Redis(host, port, socket_timeout=3, decode_responses=True)
                          for host, port in nodes[first:] + nodes[:first]]
 
-    def _ask(self, name, *arguments):
+    def _execute(self, name, *arguments):
         for attempt in range(1, ATTEMPTS + 1):
             try:
                 return getattr(self._clients[0], name)(*arguments)
             except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError) as error:
-                if attempt == ATTEMPTS or not worth_another_try(error):
+                if attempt == ATTEMPTS or not is_retryable(error):
                     raise
                 self._clients.append(self._clients.pop(0))
 
     def add(self, cart, item, quantity=1):
-        self._ask("hset", cart, item, quantity)
+        self._execute("hset", cart, item, quantity)
 
     def take_out(self, cart, item):
-        self._ask("hdel", cart, item)
+        self._execute("hdel", cart, item)
 
     def items(self, cart):
-        return self._ask("hgetall", cart)
+        return self._execute("hgetall", cart)
 
 
-def worth_another_try(error):
-    """A broken connection, or a refusal that another node or moment may not give."""
+def is_retryable(error):
+    """Returns whether the error is transient, so that a retry may succeed."""
     if not isinstance(error, redis.ResponseError):
         return True
     return str(error).startswith(("NOQUORUM", "NOREPLICAS", "TRYAGAIN", "LOADING"))
 
 
-def run(nodes, rounds, rounds_a_cart=20):
+def run(nodes, rounds, rounds_per_cart=20):
     shoppers = [Shopper(nodes, 0), Shopper(nodes, 1 % len(nodes))]
     wanted = {}
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         for number in range(1, rounds + 1):
-            cart = f"cart:{(number - 1) // rounds_a_cart}"
+            cart = f"cart:{(number - 1) // rounds_per_cart}"
             items = wanted.setdefault(cart, set())
             work = [pool.submit(shopper.add, cart, f"{name}-{number}")
                     for shopper, name in zip(shoppers, ("apples", "pears"))]

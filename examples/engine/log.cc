@@ -22,7 +22,7 @@ struct FrameHeader {
   std::uint64_t checksum = 0;
 };
 
-// FNV-1a, seeded by the size so that a run of zeros is no frame.
+// Computes FNV-1a, seeded with the size so that a run of zeros is not a valid frame.
 std::uint64_t checksum_of(std::string_view payload) {
   std::uint64_t hash = 14695981039346656037u ^ payload.size();
   for (const char byte : payload) {
@@ -108,7 +108,7 @@ Status Log::open(const std::string& path, const std::function<bool(std::string_v
 Status Log::replay_all(const std::function<bool(std::string_view)>& replay) {
   const off_t end = ::lseek(fd_, 0, SEEK_END);
   if (end < 0) {
-    return failed("can't size", path_, errno);
+    return failed("can't get the size of", path_, errno);
   }
   const auto file_bytes = static_cast<std::uint64_t>(end);
   std::vector<char> payload;
@@ -124,7 +124,7 @@ Status Log::replay_all(const std::function<bool(std::string_view)>& replay) {
     }
     const std::string_view view(payload.data(), payload.size());
     if (checksum_of(view) != header.checksum) {
-      // The last frame may be torn by a crash; one with more behind it is damage.
+      // A crash can tear only the last frame. A bad checksum in an earlier frame is corruption.
       if (header.payload_bytes == left) {
         break;
       }
@@ -138,14 +138,14 @@ Status Log::replay_all(const std::function<bool(std::string_view)>& replay) {
     size_bytes_ += sizeof(header) + payload.size();
   }
   if (::ftruncate(fd_, static_cast<off_t>(size_bytes_)) != 0) {
-    return failed("can't cut the torn tail of", path_, errno);
+    return failed("can't truncate", path_, errno);
   }
   return Status();
 }
 
 Status Log::append(std::string_view payload, bool synced) {
   if (broken_) {
-    return Status(StatusCode::kReadOnly, path_ + " takes no writes after an earlier failure");
+    return Status(StatusCode::kReadOnly, path_ + " is read-only after an earlier failure");
   }
   const FrameHeader header{payload.size(), checksum_of(payload)};
   if (!write_exactly(fd_, &header, sizeof(header), size_bytes_) ||

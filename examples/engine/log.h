@@ -18,12 +18,12 @@ class Log {
   Log& operator=(const Log&) = delete;
   ~Log();
 
-  // Opens or creates the file and replays each whole frame; what follows the last whole one was
-  // never acknowledged and is cut off. `replay` returns false for a frame that makes no sense.
+  // Opens or creates the file and replays each complete frame. Bytes after the last complete frame
+  // were never acknowledged and are truncated. `replay` returns false for a malformed frame.
   kindred::plugins::Status open(const std::string& path,
                                 const std::function<bool(std::string_view)>& replay);
 
-  // Appends one frame, whole or not at all; synced to the device if asked.
+  // Appends one frame atomically, and syncs it to disk if `sync` is set.
   kindred::plugins::Status append(std::string_view payload, bool sync);
 
   kindred::plugins::Status sync();
@@ -37,7 +37,7 @@ class Log {
   int fd_ = -1;
   std::string path_;
   std::uint64_t size_bytes_ = 0;
-  // Set when a failed append could not be taken back: nothing may follow a torn frame.
+  // Set when a sync failed or a failed append could not be rolled back. Later appends are refused.
   bool broken_ = false;
 };
 

@@ -1,4 +1,4 @@
-// An engine that appends every batch to a log and keeps what the log says in a sorted map.
+// An example engine that appends every batch to a log and keeps the current data in a sorted map.
 #include <cstdint>
 #include <cstring>
 #include <map>
@@ -28,7 +28,8 @@ using kindred::plugins::Status;
 using kindred::plugins::StatusCode;
 using kindred::plugins::WriteBatch;
 
-// A frame's payload is a list of steps: u8 what, u32 sizes of two strings, the strings.
+// A frame's payload is a list of steps. Each has a u8 type, two u32 string sizes and the two
+// strings.
 enum class Step : char { kPut = 'p', kRemove = 'r', kErase = 'e' };
 
 void encode(Step step, std::string_view first, std::string_view second, std::string* out) {
@@ -143,7 +144,8 @@ class LogfileEngine : public Engine {
   }
 
  private:
-  // The log first: what a reader has seen must not be gone after a crash of the process.
+  // Writes the log before updating the map, so that data a reader has seen survives a process
+  // crash.
   Status log_and_replay(const std::string& payload, bool sync) {
     Status status = log_.append(payload, sync);
     if (status.ok() && !replay(payload)) {

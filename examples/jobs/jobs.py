@@ -13,12 +13,12 @@ import time
 import redis
 
 ALIVE_S = 3
-PATIENCE_S = 60
-PASSING_ERRORS = ("NOQUORUM", "NOREPLICAS", "TRYAGAIN")
+TIMEOUT_S = 60
+TRANSIENT_ERRORS = ("NOQUORUM", "NOREPLICAS", "TRYAGAIN")
 
 
 class Queue:
-    """One for each thread."""
+    """A client of the job queue. Each thread needs its own instance."""
 
     def __init__(self, nodes, name):
         self._nodes = itertools.cycle(nodes)
@@ -26,40 +26,40 @@ class Queue:
         self._key = "{" + name + "}"
 
     def put(self, job):
-        self._ask("LPUSH", self._key, job)
+        self._execute("LPUSH", self._key, job)
 
     def take(self, worker):
-        """A job, or None after a second. It stays in the worker's list until finish()."""
-        self._ask("SET", f"{self._key}:alive:{worker}", 1, "EX", ALIVE_S)
-        self._ask("SADD", f"{self._key}:workers", worker)
+        """Returns a job, or None after a second. The job stays in the worker's list until finish()."""
+        self._execute("SET", f"{self._key}:alive:{worker}", 1, "EX", ALIVE_S)
+        self._execute("SADD", f"{self._key}:workers", worker)
         # A move whose reply was lost has left its job in the worker's list.
-        return (self._ask("LINDEX", self._list_of(worker), -1)
-                or self._ask("BLMOVE", self._key, self._list_of(worker), "RIGHT", "LEFT", 1))
+        return (self._execute("LINDEX", self._list_of(worker), -1)
+                or self._execute("BLMOVE", self._key, self._list_of(worker), "RIGHT", "LEFT", 1))
 
     def finish(self, worker, job):
-        self._ask("LREM", self._list_of(worker), 1, job)
+        self._execute("LREM", self._list_of(worker), 1, job)
 
     def rescue(self):
         """Puts back the jobs of dead workers, and returns how many."""
         count = 0
-        for worker in self._ask("SMEMBERS", f"{self._key}:workers"):
-            if not self._ask("EXISTS", f"{self._key}:alive:{worker}"):
-                while self._ask("LMOVE", self._list_of(worker), self._key, "LEFT", "RIGHT"):
+        for worker in self._execute("SMEMBERS", f"{self._key}:workers"):
+            if not self._execute("EXISTS", f"{self._key}:alive:{worker}"):
+                while self._execute("LMOVE", self._list_of(worker), self._key, "LEFT", "RIGHT"):
                     count += 1
         return count
 
     def _list_of(self, worker):
         return f"{self._key}:taken:{worker}"
 
-    def _ask(self, *words):
-        deadline = time.monotonic() + PATIENCE_S
+    def _execute(self, *words):
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             try:
                 return self._node.execute_command(*words)
             except (redis.ConnectionError, redis.TimeoutError):
                 pass
             except redis.ResponseError as error:
-                if not str(error).startswith(PASSING_ERRORS):
+                if not str(error).startswith(TRANSIENT_ERRORS):
                     raise
             self._node = next(self._nodes)
             time.sleep(0.05)
@@ -69,7 +69,7 @@ class Queue:
 def work(queue, worker, done):
     while True:
         if job := queue.take(worker):
-            done.add(job)  # the work itself
+            done.add(job)  # A real worker would process the job here.
             queue.finish(worker, job)
 
 
@@ -84,7 +84,7 @@ def main():
     queue = Queue(nodes, name)
 
     queue.put("job-1")
-    queue.take("unlucky")  # and is never heard of again
+    queue.take("unlucky")  # Simulates a worker that dies while it holds a job.
     for number in range(3):
         own = Queue(nodes[number:] + nodes[:number], name)
         threading.Thread(target=work, args=(own, f"worker-{number}", done), daemon=True).start()
@@ -93,7 +93,7 @@ def main():
         if number % 500 == 0:
             print(f"round {number}", flush=True)
 
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while len(done) < options.rounds:
         if time.monotonic() > deadline:
             return f"{options.rounds - len(done)} jobs are not done"

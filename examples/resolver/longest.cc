@@ -1,5 +1,5 @@
-// A resolver of one's own: of concurrent values the longest wins, of equally long ones the last in
-// byte order. Every node comes to the same, whatever it met first.
+// An example conflict resolver. The longest of the concurrent values wins, and ties go to the last
+// in byte order. The result does not depend on input order, so all nodes agree.
 #include <string_view>
 
 #include "plugins/api/resolver_abi.h"

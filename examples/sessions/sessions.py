@@ -11,7 +11,7 @@ import redis
 
 
 class Sessions:
-    """Sessions that end `ttl_s` seconds after they were last used."""
+    """Sessions that expire `ttl_s` seconds after they were last used."""
 
     def __init__(self, client, ttl_s=1800):
         self._client, self._ttl_s = client, ttl_s
@@ -21,20 +21,20 @@ class Sessions:
         return f"session:{token}"
 
     def create(self, user):
-        """A token nobody else has."""
+        """Creates a session and returns its random token."""
         token = secrets.token_urlsafe(16)
         key = self._key(token)
         self._client.pipeline().hset(key, "user", user).expire(key, self._ttl_s).execute()
         return token
 
     def load(self, token):
-        """The session's fields, its time renewed; None when it has ended."""
+        """Renews the TTL and returns the session's fields, or None if the session has ended."""
         key = self._key(token)
         fields, _ = self._client.pipeline().hgetall(key).expire(key, self._ttl_s).execute()
         return fields if "user" in fields else None
 
     def save(self, token, **fields):
-        """Writes these fields, never "user", and leaves the others. False when the session has ended."""
+        """Updates the given fields, which must not include "user". Returns False if the session has ended."""
         key = self._key(token)
         transaction = self._client.pipeline().hset(key, mapping=fields).expire(key, self._ttl_s)
         *_, is_alive = transaction.hexists(key, "user").execute()
@@ -55,7 +55,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--nodes", default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")
     nodes = [address(text) for text in parser.parse_args().nodes.split(",")]
-    # A web server behind each node; a user's requests may reach any of them.
+    # Each simulated web server uses a different node. A user's requests may reach any of them.
     servers = [Sessions(redis.Redis(host, port, decode_responses=True)) for host, port in nodes]
     token = servers[0].create("ada")
     servers[0].save(token, theme="dark")

@@ -1,4 +1,4 @@
-"""A shopping cart that loses no item, on Kindred's versions.
+"""A shopping cart that uses DGET and DPUT to merge concurrent changes.
 
     python3 merged_cart.py --nodes 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --rounds 1000
 
@@ -18,7 +18,7 @@ ATTEMPTS = 60
 
 
 class Store:
-    """DGET and DPUT on the first node that answers.
+    """Runs DGET and DPUT, and fails over to the next node after an error.
 
     A write that was not answered may still have taken effect. Sending it again with the same
     context is safe here: at worst it leaves one more version with the same items.
@@ -26,37 +26,37 @@ class Store:
 
     def __init__(self, nodes, first=0):
         self._clients = [redis.Redis(host, port, socket_timeout=3) for host, port in nodes]
-        self._turn = itertools.cycle(self._clients[first:] + self._clients[:first])
-        self._client = next(self._turn)
+        self._rotation = itertools.cycle(self._clients[first:] + self._clients[:first])
+        self._client = next(self._rotation)
 
-    def _ask(self, *command):
+    def _execute(self, *command):
         for attempt in range(1, ATTEMPTS + 1):
             try:
                 return self._client.execute_command(*command)
             except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError) as error:
-                if attempt == ATTEMPTS or not worth_another_try(error):
+                if attempt == ATTEMPTS or not is_retryable(error):
                     raise
-                self._client = next(self._turn)
+                self._client = next(self._rotation)
 
     def get(self, key):
-        """(context, [versions])"""
-        context, versions = self._ask("DGET", key)
+        """Returns the key's context and the list of its concurrent values."""
+        context, versions = self._execute("DGET", key)
         return context, versions
 
     def put(self, key, context, value):
-        """The context of what was written."""
-        return self._ask("DPUT", key, context, value)
+        """Replaces the versions that the context covers, and returns the new context."""
+        return self._execute("DPUT", key, context, value)
 
 
-def worth_another_try(error):
-    """A broken connection, or a refusal that another node or moment may not give."""
+def is_retryable(error):
+    """Returns whether the error is transient, so that a retry may succeed."""
     if not isinstance(error, redis.ResponseError):
         return True
     return str(error).startswith(("NOQUORUM", "NOREPLICAS", "TRYAGAIN", "LOADING"))
 
 
 def merge(versions):
-    """One cart of all versions: every item of any, each in the largest quantity seen."""
+    """Returns the union of the carts, with the largest quantity of each item."""
     items = {}
     for version in versions:
         for item, quantity in json.loads(version).items():
@@ -65,7 +65,7 @@ def merge(versions):
 
 
 class Cart:
-    """One shopper's view of one cart: what they last read, and the context of that."""
+    """One shopper's view of one cart: the items and context of the last read."""
 
     def __init__(self, store, key):
         self._store, self._key = store, key
@@ -84,7 +84,7 @@ class Cart:
 
 
 def shop(stores, pool, key, number):
-    """One round. Returns how many versions the reader after it found."""
+    """Runs one round and returns the number of versions that the next read found."""
     readers = [Cart(store, key).read() for store in stores]
     items = [f"{name}-{number}" for name in ("apples", "pears")]
     # Both have read the same cart; neither sees what the other is about to write.
@@ -99,19 +99,19 @@ def shop(stores, pool, key, number):
 
 
 def check(store, key, rounds):
-    """Every item of every round is in the cart."""
+    """Exits with an error unless every item of every round is in the cart."""
     items = Cart(store, key).read().items
     wanted = {f"{name}-{number}" for number in rounds for name in ("apples", "pears", "bread")}
     if set(items) != wanted:
         raise SystemExit(f"{key}: wanted {sorted(wanted)}, found {sorted(items)}")
 
 
-def run(nodes, rounds, rounds_a_cart=20):
+def run(nodes, rounds, rounds_per_cart=20):
     stores = [Store(nodes, 0), Store(nodes, 1 % len(nodes))]
     concurrent_versions, carts = 0, {}
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for number in range(1, rounds + 1):
-            key = f"cart:{(number - 1) // rounds_a_cart}"
+            key = f"cart:{(number - 1) // rounds_per_cart}"
             concurrent_versions += shop(stores, pool, key, number) >= 2
             carts.setdefault(key, []).append(number)
             if number % 100 == 0:

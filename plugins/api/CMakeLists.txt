@@ -1,4 +1,4 @@
-# The headers that an engine's author needs, alone: installed, and found as KindredPlugin.
+# The headers for plugin authors, installed as the CMake package KindredPlugin.
 add_library(kindred_plugin_sdk INTERFACE)
 target_include_directories(kindred_plugin_sdk INTERFACE
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<INSTALL_INTERFACE:include/kindred>)

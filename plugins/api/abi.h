@@ -1,25 +1,24 @@
 /*
- * The C ABI by which storage engines load as shared objects. C99, no other header needed.
+ * The C ABI for storage engine plugins. This is a self-contained C99 header.
  *
- * A plugin exports one function, kindred_engine_plugin_entry, that returns a table. The semantics
- * of each function are those of the method of the same name in plugins/api/engine.h; this file
- * says how they cross the border.
+ * A plugin exports one function, kindred_engine_plugin_entry, which returns a function table. Each
+ * function has the semantics of the method with the same name in plugins/api/engine.h.
  *
- * Versions. abi_version and struct_size stay the first two members for ever. Within one
- * abi_version, members are only appended, and enumerations and capability bits only added: the host
- * reads no member beyond the plugin's struct_size, and a plugin reads none beyond the struct_size
- * of what it is given. Anything else raises abi_version, and the host refuses the plugin by name.
+ * Versions. abi_version and struct_size are always the table's first two members. Within one ABI
+ * version, members, enum values and capability bits are only appended, and neither side reads
+ * beyond the other's struct_size. Any other change increases abi_version, and the server refuses
+ * plugins built for another version.
  *
- * Memory. Nobody frees what the other side allocated. Bytes passed to a function belong to the
- * caller and are valid during the call. Bytes passed to a callback belong to the plugin and are
- * valid during the callback. The two things that live on are an engine, ended by close, and a pin,
- * ended by release_pin.
+ * Memory. Neither side frees memory that the other allocated. Bytes passed to a function or
+ * callback are valid only during that call. An engine stays valid until close, and a pin until
+ * release_pin.
  *
- * Errors. Functions return one of KINDRED_OK ... and may write a message for people into the
- * caller's kindred_error. No C++ exception and no longjmp crosses the border, either way.
+ * Errors. Functions return a status code such as KINDRED_OK, and may write a human-readable message
+ * into the caller's kindred_error. C++ exceptions and longjmp must not cross the ABI in either
+ * direction.
  *
- * Threads. Without KINDRED_CAP_THREAD_BOUND all functions on one engine may be called at the same
- * time, except close. A plugin stays loaded until the process ends.
+ * Threads. Unless the engine sets KINDRED_CAP_THREAD_BOUND, all its functions except close may be
+ * called concurrently. A plugin stays loaded until the process exits.
  */
 #pragma once
 
@@ -30,7 +29,7 @@
 extern "C" {
 #endif
 
-/* C has typedef alone. NOLINTBEGIN(modernize-use-using) */
+/* C has no alias declarations. NOLINTBEGIN(modernize-use-using) */
 
 #define KINDRED_ENGINE_ABI_VERSION 1u
 
@@ -71,8 +70,8 @@ typedef struct kindred_write {
   kindred_bytes value;
 } kindred_write;
 
-/* Owned by the host; the plugin writes at most sizeof(message) bytes, a terminating 0 among them.
- */
+/* An error buffer owned by the server. The plugin writes at most sizeof(message) bytes,
+ * including the terminating NUL. */
 typedef struct kindred_error {
   uint32_t struct_size;
   char message[508];
@@ -86,28 +85,28 @@ typedef struct kindred_setting {
 typedef struct kindred_open_options {
   uint32_t struct_size;
   uint32_t host_layout;
-  const char* dir; /* exists, and is the engine's alone; empty for engines that don't persist */
+  const char* dir; /* The engine's own existing directory, or empty if it is not persistent. */
   const kindred_setting* settings;
   size_t settings_count;
 } kindred_open_options;
 
-/* What try_get found. The bytes stay until release_pin(pin) if pin is not NULL, and in any case no
- * longer than until the next apply or erase on the engine. */
+/* The result of try_get. The value is valid until the next apply or erase on the engine. If pin
+ * is not NULL, release_pin(pin) also invalidates it. */
 typedef struct kindred_pin {
   kindred_bytes value;
   void* pin;
 } kindred_pin;
 
-/* The plugin's own; the host only passes it back. */
+/* An opaque handle to the plugin's engine instance. */
 typedef struct kindred_engine kindred_engine;
 
-/* index tells which key of a multi_get is meant, and is 0 for get. Called at most once a key, with
- * the value of a found one; a key that is missing is not reported. */
+/* Receives the value of each key that is found, at most once per key. index is the key's
+ * position in a multi_get, or 0 for get. */
 typedef void (*kindred_value_sink)(void* context, size_t index, kindred_bytes value);
 /* Returns 0 to stop the scan. */
 typedef int32_t (*kindred_visitor)(void* context, kindred_bytes key, kindred_bytes value);
-/* Called once a figure; "records", "data_bytes", "memory_bytes", "disk_bytes" have the meaning of
- * EngineStats, other names are the engine's own. */
+/* Receives one metric per call. "records", "data_bytes", "memory_bytes" and "disk_bytes"
+ * correspond to EngineStats. Other names are engine-specific. */
 typedef void (*kindred_stat_sink)(void* context, const char* name, uint64_t value);
 
 typedef struct kindred_engine_plugin {
@@ -118,7 +117,8 @@ typedef struct kindred_engine_plugin {
   uint32_t reserved;
   uint64_t capabilities;
 
-  /* Mandatory. On success *engine is set, and the host ends it by close, once. */
+  /* These functions are mandatory. A successful open sets *engine, and the server later calls
+   * close exactly once. */
   int32_t (*open)(const kindred_open_options* options, kindred_engine** engine,
                   kindred_error* error);
   int32_t (*close)(kindred_engine* engine, kindred_error* error);
@@ -139,7 +139,8 @@ typedef struct kindred_engine_plugin {
   /* Mandatory with KINDRED_CAP_CHECKPOINT, else may be NULL. */
   int32_t (*checkpoint)(kindred_engine* engine, const char* dir, kindred_error* error);
 
-  /* May be NULL. A multi_get that fails as a whole returns the error, and no key counts. */
+  /* These functions are optional and may be NULL. If multi_get returns an error, all its results
+   * are discarded. */
   void (*prefetch)(kindred_engine* engine, kindred_bytes key);
   int32_t (*multi_get)(kindred_engine* engine, const kindred_bytes* keys, size_t count,
                        kindred_value_sink sink, void* context, kindred_error* error);
@@ -152,7 +153,7 @@ typedef struct kindred_engine_plugin {
 #define KINDRED_PLUGIN_EXPORT
 #endif
 
-/* What a plugin defines. The table is the plugin's and stays valid for the process's life. */
+/* The entry point that a plugin must define. The table must stay valid until the process exits. */
 #define KINDRED_ENGINE_PLUGIN_SYMBOL "kindred_engine_plugin_entry"
 KINDRED_PLUGIN_EXPORT const kindred_engine_plugin* kindred_engine_plugin_entry(void);
 

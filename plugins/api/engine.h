@@ -1,7 +1,7 @@
-// What a storage engine is to the store: opaque bytes in byte order.
+// The storage engine interface: an ordered map of opaque byte strings.
 //
-// An engine knows nothing of slots, versions or quorums. Keys are non-empty strings of any bytes,
-// ordered as unsigned bytes, a prefix before its extensions; values are any bytes, empty included.
+// An engine knows nothing about slots, versions or quorums. Keys are non-empty byte strings,
+// ordered lexicographically as unsigned bytes. Values are arbitrary bytes and may be empty.
 #pragma once
 
 #include <cstddef>
@@ -21,8 +21,8 @@
 
 namespace kindred::plugins {
 
-// What an engine promises beyond the plain calls. All default to off; the conformance suite holds
-// an engine to what it claims.
+// Optional engine features, all off by default. The conformance suite tests each one that an engine
+// claims.
 struct Capabilities {
   // try_get answers without waiting for a device.
   bool try_get = false;
@@ -30,20 +30,20 @@ struct Capabilities {
   bool nonblocking = false;
   // Data written with kAsync survives the end of the process, and is there after a reopen.
   bool persistent = false;
-  // kGroup works: data survives the loss of power.
+  // The engine supports Durability::kGroup, so data can survive a power loss.
   bool can_sync = false;
-  // checkpoint works.
+  // The engine implements checkpoint().
   bool checkpoint = false;
-  // An instance is used by one thread at a time, and needs no locks for it. The host opens one
-  // instance a worker. Without it every method may be called from any thread at any time, close
-  // and the destructor excepted.
+  // Each instance is used by one thread at a time and needs no locks. The server opens one instance
+  // per worker. If this is false, all methods except close() and the destructor must be
+  // thread-safe.
   bool thread_bound = false;
 
   bool operator==(const Capabilities&) const = default;
 };
 
 enum class Durability : std::uint8_t {
-  // May be lost with the process.
+  // The write may be lost if the process crashes.
   kNone,
   // Handed to the operating system before apply returns: survives the process, not the machine.
   kAsync,
@@ -54,7 +54,7 @@ enum class Durability : std::uint8_t {
 enum class TryGet : std::uint8_t {
   kFound,
   kNotFound,
-  // Ask get() instead; errors are reported this way too, so that get() tells them.
+  // The caller must use get() instead. Errors also return this value, and get() then reports them.
   kWouldBlock,
 };
 
@@ -63,15 +63,15 @@ struct Lookup {
   std::string value;
 };
 
-// Estimates where exact figures would cost; 0 where the engine doesn't know.
+// Engine statistics. Values may be estimates, and are 0 if unknown.
 struct EngineStats {
   std::uint64_t records = 0;
-  std::uint64_t data_bytes = 0;  // keys and values as the host gave them
+  std::uint64_t data_bytes = 0;  // The uncompressed size of all keys and values.
   std::uint64_t memory_bytes = 0;
   std::uint64_t disk_bytes = 0;
-  // What it has mapped by itself, of which the allocator knows nothing. Not for plugins.
+  // Memory that the engine mapped directly, bypassing the allocator. Built-in engines only.
   std::uint64_t mapped_bytes = 0;
-  // The engine's own figures, shown to operators.
+  // Engine-specific metrics that are shown to operators.
   std::vector<std::pair<std::string, std::uint64_t>> others;
 };
 
@@ -80,7 +80,7 @@ struct EngineStats {
 // erase or close on the engine it is called by. Lives for the scan call, owns nothing.
 class ScanVisitor {
  public:
-  // A lambda is to convert, so it is not explicit.
+  // The constructor is implicit so that callers can pass a lambda.
   template <typename Callable, typename = std::enable_if_t<
                                    !std::is_same_v<std::remove_cvref_t<Callable>, ScanVisitor>>>
   ScanVisitor(Callable&& callable) noexcept
@@ -98,7 +98,8 @@ class ScanVisitor {
   bool (*call_)(void*, std::string_view, std::string_view);
 };
 
-// The destructor closes. Views passed in are borrowed for the call. No method throws.
+// A storage engine instance. The destructor closes it. Views passed to a method are valid only
+// during the call, and no method throws.
 class Engine {
  public:
   Engine() = default;
@@ -106,45 +107,49 @@ class Engine {
   Engine& operator=(const Engine&) = delete;
   virtual ~Engine() = default;
 
-  // The same for the whole life of the instance.
+  // Returns the capabilities, which never change during the life of the instance.
   virtual Capabilities capabilities() const = 0;
 
-  // kOk and `*value` replaced, or kNotFound (also for the empty key), or an error; `*value` is
-  // unspecified unless kOk. Sees every apply that returned before the call.
+  // Reads the value of `key`. Returns kOk, kNotFound (also for the empty key) or an error. `*value`
+  // is unspecified unless the result is kOk. The read sees every apply() that returned before the
+  // call.
   virtual Status get(std::string_view key, std::string* value) = 0;
 
-  // As get, but never waits and does not copy where it can be helped; see PinnedValue for how long
-  // the view lives. `value` is not null. Without the capability: always kWouldBlock.
+  // Like get(), but never blocks and avoids copying if possible. PinnedValue describes how long the
+  // result is valid. `value` must not be null. Engines without the try_get capability always return
+  // kWouldBlock.
   virtual TryGet try_get(std::string_view key, PinnedValue* value) {
     static_cast<void>(key);
     value->reset();
     return TryGet::kWouldBlock;
   }
 
-  // A hint that `key` is asked for soon: may start loading it, never waits, never fails.
+  // Advises the engine that `key` will be read soon. Never blocks or fails.
   virtual void prefetch(std::string_view key) { static_cast<void>(key); }
 
-  // The same for several keys, so that their loads overlap: a pipeline's keys in one call.
+  // Prefetches several keys, such as those of a pipeline, so that their loads can overlap.
   virtual void prefetch_all(std::span<const std::string_view> keys) {
     for (const std::string_view key : keys) {
       prefetch(key);
     }
   }
 
-  // results[i] answers keys[i]; the spans are of one size. Keys may repeat. Not a snapshot.
+  // Reads keys[i] into results[i]. The spans have equal sizes, and keys may repeat. The reads need
+  // not form a snapshot.
   virtual void multi_get(std::span<const std::string_view> keys, std::span<Lookup> results) {
     for (std::size_t i = 0; i < keys.size(); ++i) {
       results[i].status = get(keys[i], &results[i].value);
     }
   }
 
-  // All operations in order, or none: also after a crash, no part of a batch is seen alone.
-  // kInvalidArgument for a batch that is not well_formed(), kNotSupported for kGroup without
-  // can_sync; nothing is applied then. After kIoError the outcome is unknown. An empty batch with
-  // kGroup makes everything durable that was applied with kAsync or erased before.
+  // Applies the batch in order and atomically, even across a crash. Applies nothing and returns
+  // kInvalidArgument if the batch is not well_formed(), or kNotSupported for kGroup without
+  // can_sync. After kIoError the outcome is unknown.
+  // An empty batch with kGroup makes all earlier kAsync writes and range erases durable.
   virtual Status apply(const WriteBatch& batch, Durability durability) = 0;
 
-  // The same as apply of a batch with this one put. For engines that can spare the batch.
+  // Equivalent to applying a batch with a single put. Engines can override it to avoid building the
+  // batch.
   virtual Status put(std::string_view key, std::string_view value, Durability durability) {
     WriteBatch batch;
     batch.put(key, value);
@@ -156,21 +161,22 @@ class Engine {
   // visitor stopped it.
   virtual Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) = 0;
 
-  // Removes begin <= key < end (bounds as in scan), as durable as an apply with kAsync. Need not
-  // be atomic against a crash: some of the range may come back, nothing outside it goes.
+  // Removes begin <= key < end, with the same bounds as scan() and the durability of kAsync. After
+  // a crash some keys in the range may reappear, but keys outside it are never affected.
   virtual Status erase(std::string_view begin, std::string_view end) = 0;
 
   virtual EngineStats stats() = 0;
 
-  // Writes a consistent copy into `dir`, which must not exist and whose parent must; opening it as
-  // this engine gives every apply that returned before the call. The copy is synced.
+  // Writes a consistent, synced snapshot into `dir`, which must not exist yet. Its parent must
+  // exist. The snapshot can be opened by this engine and contains every apply() that returned
+  // before the call.
   virtual Status checkpoint(const std::string& dir) {
     static_cast<void>(dir);
     return Status(StatusCode::kNotSupported, "this engine has no checkpoints");
   }
 
-  // Flushes and lets go of files and locks; reports what the destructor would have to swallow.
-  // Afterwards only the destructor may be called.
+  // Flushes data and releases files and locks. Unlike the destructor, it can report errors. Only
+  // the destructor may be called afterwards.
   virtual Status close() { return Status(); }
 };
 
@@ -181,8 +187,8 @@ using KeepValue = std::function<std::shared_ptr<const void>(std::string_view val
 struct Progress {
   std::string_view key;
   std::size_t value_bytes = 0;
-  std::size_t written_bytes = 0;  // of this piece; 0: it was read
-  bool is_awaited = false;        // by the write of a short value
+  std::size_t written_bytes = 0;  // The size of the chunk just written, or 0 for a read.
+  bool is_awaited = false;  // True if the write of a smaller value is waiting for this one.
 };
 
 struct OpenOptions {
@@ -190,16 +196,19 @@ struct OpenOptions {
   std::string dir = {};
   // The engine's own settings, see settings.h; engines refuse names they don't know.
   std::vector<std::pair<std::string, std::string>> settings = {};
-  // Version of what the host writes into keys and values; a part of the directory's identity.
+  // The version of the server's key and value encoding. It is recorded in the directory's ENGINE
+  // file.
   std::uint32_t host_layout = 1;
-  // The files are known to be damaged: open what can be opened, for reading; what is lost is lost.
-  // Without it an engine that notices damage at opening reports kCorruption. Not for plugins.
+  // Opens files that are known to be corrupt, in order to read whatever is still intact. If this is
+  // false, an engine that finds corruption while opening returns kCorruption. Built-in engines
+  // only.
   bool salvages = false;
-  // Called on the caller's thread, between the pieces in which a value of many megabytes is read or
-  // written; it may take its time. May be empty. Not for plugins.
+  // An optional callback that runs on the calling thread after each chunk of a multi-megabyte value
+  // is read or written. It may block. Built-in engines only.
   std::function<void(const Progress&)> on_progress = {};
-  // For an engine that holds values in memory: keeps the bytes of one that is being put where they
-  // are, in place of a copy. Null: they have to be copied. May be empty. Not for plugins.
+  // An optional callback that lets an in-memory engine share a value's buffer instead of copying
+  // it. It returns a pointer that keeps the bytes alive, or null if they must be copied. Built-in
+  // engines only.
   KeepValue keep_value = {};
 };
 

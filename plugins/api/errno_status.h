@@ -1,4 +1,4 @@
-// What the system's error numbers mean for an engine.
+// Maps errno values to engine status codes.
 #pragma once
 
 #include <cerrno>

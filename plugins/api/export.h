@@ -1,4 +1,4 @@
-// Makes a plugin of a C++ engine: one macro in one file of the shared object.
+// Exports a C++ engine as a plugin. Use the macro in exactly one source file:
 //
 //   class MyEngine : public kindred::plugins::Engine {
 //    public:
@@ -27,7 +27,8 @@
 
 namespace kindred::plugins {
 
-// The functions of a plugin's table on top of an Engine. Exceptions end here, as KINDRED_IO_ERROR.
+// Implements the C plugin table on top of an Engine. Exceptions are caught and returned as
+// KINDRED_IO_ERROR.
 template <typename EngineClass>
 class ExportedEngine {
  public:
@@ -82,7 +83,7 @@ class ExportedEngine {
     return static_cast<std::int32_t>(code);
   }
 
-  // Runs `body`, which returns a Status.
+  // Runs `body` and converts its Status, or any exception, to a C status code.
   template <typename Body>
   static std::int32_t guarded(kindred_error* error, Body&& body) noexcept {
     try {
@@ -165,7 +166,8 @@ class ExportedEngine {
         error, [&]() -> Status { return engine_of(engine)->erase(view_of(begin), view_of(end)); });
   }
 
-  // The pin is a PinnedValue of its own, since the host's can't be handed over the border.
+  // Allocates a separate PinnedValue as the pin, because the server's C++ object cannot cross the C
+  // ABI.
   static std::int32_t try_get(kindred_engine* engine, kindred_bytes key, kindred_pin* pin) {
     TryGet outcome = TryGet::kWouldBlock;
     const std::int32_t code = guarded(nullptr, [&]() -> Status {
@@ -199,7 +201,7 @@ class ExportedEngine {
     }));
   }
 
-  // The first error stands for the whole call, and sinks nothing after it.
+  // The first error fails the entire call, and no further values are passed to `sink`.
   static std::int32_t multi_get(kindred_engine* engine, const kindred_bytes* keys,
                                 std::size_t count, kindred_value_sink sink, void* context,
                                 kindred_error* error) {

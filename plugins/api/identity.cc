@@ -57,7 +57,7 @@ Status write_synced(const std::string& path, const std::string& content) {
   return synced ? Status() : io_error("can't write", path, error);
 }
 
-// FNV-1a: finds damage, and asks for no library.
+// Uses FNV-1a, which is enough to detect corruption and needs no library.
 std::string checksum_line(std::string_view text) {
   std::uint64_t sum = 0xcbf29ce484222325U;
   for (const char each : text) {
@@ -79,7 +79,7 @@ Status malformed(const std::string& path) {
   return Status(StatusCode::kCorruption, path + " is not an engine identity file");
 }
 
-// True when there is nothing but a leftover of an interrupted write_identity.
+// Returns true if `dir` is empty, ignoring the temporary file of an interrupted write_identity().
 bool holds_nothing(const std::string& dir, std::error_code* error) {
   for (fs::directory_iterator it(dir, *error), end; !*error && it != end; it.increment(*error)) {
     if (it->path().filename() != std::string(kIdentityFile) + ".new") {
@@ -116,7 +116,8 @@ Status read_identity(const std::string& dir, Identity* identity) {
     return malformed(path);
   }
   const std::string text = text_of(*identity);
-  if (content != text + checksum_line(text) && content != text) {  // the first release wrote none
+  // Files from the first release have no checksum.
+  if (content != text + checksum_line(text) && content != text) {
     return malformed(path);
   }
   return Status();

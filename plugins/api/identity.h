@@ -1,5 +1,5 @@
-// The ENGINE file beside an engine's data: who wrote it, in which format. It keeps a node from
-// opening another engine's directory, or one of a version that it can't read.
+// The ENGINE file records which engine and format wrote a data directory. It prevents a node from
+// opening data of another engine or of an unsupported version.
 #pragma once
 
 #include <cstdint>
@@ -19,16 +19,16 @@ struct Identity {
 
 inline constexpr char kIdentityFile[] = "ENGINE";
 
-// A new or empty `dir` becomes `expected`'s: it is created with its parents, the file is written to
-// the side, synced and renamed. Otherwise the file must be there and equal; kInvalidArgument says
-// what was found and what was expected, kCorruption that the file can't be read as one.
+// Checks that `dir` belongs to the `expected` engine. A missing or empty directory is created and
+// its ENGINE file is written atomically. Otherwise returns kInvalidArgument if the file is missing
+// or differs, and kCorruption if it cannot be parsed.
 Status claim_directory(const std::string& dir, const Identity& expected);
 
 // kNotFound when the directory has no ENGINE file.
 Status read_identity(const std::string& dir, Identity* identity);
 Status write_identity(const std::string& dir, const Identity& identity);
 
-// For checkpoints: `to_dir` becomes what `from_dir` is. No error when `from_dir` has no identity.
+// Copies the ENGINE file into a checkpoint directory. Does nothing if `from_dir` has no such file.
 Status copy_identity(const std::string& from_dir, const std::string& to_dir);
 
 }  // namespace kindred::plugins

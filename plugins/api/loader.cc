@@ -15,7 +15,7 @@
 namespace kindred::plugins {
 namespace {
 
-// The oldest table of this ABI version ends behind its last member of then.
+// The minimum table sizes, which are those of the first release of this ABI version.
 constexpr std::size_t kTableBytesMin =
     offsetof(kindred_engine_plugin, stats) + sizeof(kindred_engine_plugin::stats);
 constexpr std::size_t kResolverBytesMin =
@@ -44,7 +44,8 @@ Library open_library(const std::string& path) {
   return {{}, handle};
 }
 
-// What the function of that name in the library returns, into `table`. False where there is none.
+// Calls the entry point `symbol_name` and stores its result in `table`. Returns false if the symbol
+// is missing.
 template <typename Table>
 bool call_entry(void* library, const char* symbol_name, const Table** table) {
   void* symbol = ::dlsym(library, symbol_name);
@@ -57,7 +58,7 @@ bool call_entry(void* library, const char* symbol_name, const Table** table) {
   return true;
 }
 
-// Empty, or why a table of `kind` can't be used.
+// Returns the reason why the plugin's table is unusable, or an empty string if it is valid.
 template <typename Table>
 std::string table_flaw(const Table* offered, const std::string& kind, const char* symbol_name,
                        uint32_t version, std::size_t bytes_min) {
@@ -79,7 +80,7 @@ std::string table_flaw(const Table* offered, const std::string& kind, const char
   return {};
 }
 
-// Empty when nothing is missing.
+// Returns the name of the first missing mandatory function, or an empty string.
 std::string missing_function(const kindred_engine_plugin& table) {
   const bool can_try_get = (table.capabilities & KINDRED_CAP_TRY_GET) != 0;
   const bool can_checkpoint = (table.capabilities & KINDRED_CAP_CHECKPOINT) != 0;
@@ -105,7 +106,7 @@ std::string missing_function(const kindred_engine_plugin& table) {
 LoadedPlugin load_engine(const std::string& path, void* library) {
   const kindred_engine_plugin* offered = nullptr;
   if (!call_entry(library, KINDRED_ENGINE_PLUGIN_SYMBOL, &offered)) {
-    return refused(path, "is no engine plugin: it has no symbol " KINDRED_ENGINE_PLUGIN_SYMBOL);
+    return refused(path, "is not an engine plugin: it has no symbol " KINDRED_ENGINE_PLUGIN_SYMBOL);
   }
   const std::string flaw = table_flaw(offered, "engine", KINDRED_ENGINE_PLUGIN_SYMBOL,
                                       KINDRED_ENGINE_ABI_VERSION, kTableBytesMin);
@@ -133,7 +134,7 @@ LoadedResolver load_resolver_of(const std::string& path, void* library) {
   const kindred_resolver_plugin* offered = nullptr;
   if (!call_entry(library, KINDRED_RESOLVER_PLUGIN_SYMBOL, &offered)) {
     return {
-        refusal(path, "is no resolver plugin: it has no symbol " KINDRED_RESOLVER_PLUGIN_SYMBOL),
+        refusal(path, "is not a resolver plugin: it has no symbol " KINDRED_RESOLVER_PLUGIN_SYMBOL),
         {},
         {}};
   }
@@ -148,7 +149,7 @@ LoadedResolver load_resolver_of(const std::string& path, void* library) {
   return {{}, offered->name, make_plugin_resolver(offered)};
 }
 
-// `status` with the file named.
+// Prefixes an error message with the plugin's path.
 Status named(const std::string& path, Status status) {
   if (!status.ok()) {
     status.message = "plugin " + path + ": " + status.message;
@@ -182,7 +183,7 @@ Status register_plugin(const std::string& path, Registry* engines, ResolverRegis
   const bool has_engine = ::dlsym(library.handle, KINDRED_ENGINE_PLUGIN_SYMBOL) != nullptr;
   const bool has_resolver = ::dlsym(library.handle, KINDRED_RESOLVER_PLUGIN_SYMBOL) != nullptr;
   if (!has_engine && !has_resolver) {
-    return refusal(path, "is no plugin: it has neither the symbol " KINDRED_ENGINE_PLUGIN_SYMBOL
+    return refusal(path, "is not a plugin: it has neither the symbol " KINDRED_ENGINE_PLUGIN_SYMBOL
                          " nor " KINDRED_RESOLVER_PLUGIN_SYMBOL);
   }
   if (has_engine) {

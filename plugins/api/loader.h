@@ -17,19 +17,19 @@ struct [[nodiscard]] LoadedPlugin {
   EngineFactory factory;
 };
 
-// Loads the file, checks ABI version, table size and mandatory functions, and wraps what it offers.
-// Runs the shared object's initialisers: load only what you would run as a program. A loaded one
-// stays until the process ends, since threads and handlers of its libraries may live on.
+// Loads an engine plugin and checks its ABI version, table size and mandatory functions. Loading
+// runs the shared object's initialisers, so the file must be trusted. It is never unloaded, because
+// its libraries may leave threads and handlers behind.
 LoadedPlugin load_plugin(const std::string& path);
 
-// As LoadedPlugin.
+// The result of load_resolver(). `name` and `resolver` are set if `status` is ok.
 struct [[nodiscard]] LoadedResolver {
   Status status;
   std::string name;
   std::shared_ptr<const Resolver> resolver;
 };
 
-// As load_plugin.
+// Loads a resolver plugin with the same checks as load_plugin().
 LoadedResolver load_resolver(const std::string& path);
 
 // Loads and registers what the file offers: an engine, a resolver, or both.

@@ -1,4 +1,4 @@
-// A value read without copying, and whatever keeps its bytes in place.
+// A zero-copy view of a stored value, with the resource that keeps its bytes valid.
 #pragma once
 
 #include <cstddef>
@@ -8,13 +8,13 @@
 
 namespace kindred::plugins {
 
-// Owned by the caller of Engine::try_get, filled by the engine. An engine whose records lie in
-// memory sets a view of them and nothing else; one that has to hold something meanwhile (a block of
-// its cache, a transaction) builds a holder inside, with no allocation of its own.
+// The result of Engine::try_get(), owned by the caller and set by the engine. An in-memory engine
+// sets only the view. An engine that must retain a resource, such as a cache block or a
+// transaction, also constructs a holder in this object's inline storage.
 //
-// The view is valid until the first of: the next apply or erase on the engine instance, the next
-// use of this object in try_get, reset(), its destruction. It must not outlive the engine.
-// It can't be copied or moved, because the holder may be pointed at.
+// The view is invalidated by the next apply() or erase() on the engine, and by reusing, resetting
+// or destroying this object. The object must not outlive the engine. It cannot be copied or moved,
+// because pointers to the holder may exist.
 class PinnedValue {
  public:
   static constexpr std::size_t kHolderBytesMax = 128;
@@ -25,10 +25,10 @@ class PinnedValue {
   ~PinnedValue() { reset(); }
 
   std::string_view view() const { return view_; }
-  // False when the bytes lie in the engine and nothing has to be let go.
+  // Returns true if a holder exists and will have to be released.
   bool holds_resource() const { return destroy_holder_ != nullptr; }
 
-  // Lets go of what is held. The object can be used again.
+  // Clears the view and destroys the holder, so that the object can be reused.
   void reset() {
     view_ = {};
     if (destroy_holder_ != nullptr) {
@@ -37,10 +37,10 @@ class PinnedValue {
     }
   }
 
-  // For engines: what follows is called inside try_get alone.
+  // Only engines call this method and hold(), from within try_get().
   void set_view(std::string_view view) { view_ = view; }
 
-  // Lets go of the old holder and builds a new one.
+  // Destroys any previous holder and constructs a new one.
   template <typename Holder>
   Holder& hold() {
     static_assert(sizeof(Holder) <= kHolderBytesMax, "the holder must fit into PinnedValue");

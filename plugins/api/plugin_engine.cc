@@ -79,7 +79,7 @@ class PluginEngine : public Engine {
     if (plugin_->try_get == nullptr) {
       return Engine::try_get(key, value);
     }
-    // The old pin goes first: the plugin may have room for one only.
+    // Release the previous pin first, because the plugin may support only one at a time.
     value->reset();
     kindred_pin found{};
     switch (plugin_->try_get(engine_, to_abi(key), &found)) {
@@ -245,7 +245,7 @@ OpenedEngine open_plugin_engine(const PluginTable& table, const OpenOptions& opt
   Status status = buffer.status(table->open(&abi_options, &engine, &buffer.error));
   if (status.ok() && engine == nullptr) {
     status = Status(StatusCode::kIoError,
-                    "plugin engine '" + std::string(table->name) + "' opened nothing");
+                    "plugin engine '" + std::string(table->name) + "' returned null from open");
   }
   if (!status.ok()) {
     return {std::move(status), nullptr};

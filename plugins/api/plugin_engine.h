@@ -11,12 +11,13 @@
 
 namespace kindred::plugins {
 
-// A plugin's table, copied: functions that it was too old to have are null.
+// A copy of a plugin's function table. Functions added to the ABI after the plugin was built are
+// null.
 using PluginTable = std::shared_ptr<const kindred_engine_plugin>;
 
 Capabilities capabilities_from_bits(std::uint64_t bits);
 
-// Opens an engine of a table that the loader has checked.
+// Opens an engine through a function table that the loader has validated.
 OpenedEngine open_plugin_engine(const PluginTable& table, const OpenOptions& options);
 
 }  // namespace kindred::plugins

@@ -1,4 +1,4 @@
-// The names that engines and resolvers go by.
+// Validation of engine and resolver names.
 #pragma once
 
 #include <algorithm>
@@ -6,7 +6,7 @@
 
 namespace kindred::plugins {
 
-// a-z, 0-9, '-' and '_', at least one of them.
+// Returns true if `name` is non-empty and contains only a-z, 0-9, '-' and '_'.
 inline bool is_plugin_name(std::string_view name) {
   return !name.empty() && std::all_of(name.begin(), name.end(), [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_';

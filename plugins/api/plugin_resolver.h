@@ -1,4 +1,4 @@
-// A resolver behind the C ABI.
+// Adapts a C resolver plugin to the Resolver interface.
 #pragma once
 
 #include <memory>
@@ -8,7 +8,7 @@
 
 namespace kindred::plugins {
 
-// `table` is a plugin's, checked, and outlives the resolver.
+// `table` must have been validated by the loader and must outlive the resolver.
 std::shared_ptr<const Resolver> make_plugin_resolver(const kindred_resolver_plugin* table);
 
 }  // namespace kindred::plugins

@@ -1,4 +1,4 @@
-// The engines that a program knows by name. main() fills one; nothing registers itself.
+// The registry of storage engines by name. main() registers each engine explicitly.
 #pragma once
 
 #include <cstdint>
@@ -13,27 +13,27 @@
 namespace kindred::plugins {
 
 struct EngineFactory {
-  // Raised when the engine's files of before can't be read any more.
+  // The on-disk format version. Increase it when the engine can no longer read its older files.
   std::uint32_t format_version = 1;
-  // What its instances will say; known before any is opened.
+  // The capabilities of the engine's instances, available before any is opened.
   Capabilities capabilities;
   std::function<OpenedEngine(const OpenOptions&)> open;
 };
 
-// One thread while registering; afterwards const methods from any thread.
+// Registration is single-threaded. Afterwards the const methods are thread-safe.
 class Registry {
  public:
   // kInvalidArgument when the name is taken, empty, or holds anything but a-z, 0-9, '-' and '_'.
   Status register_engine(std::string name, EngineFactory factory);
 
-  // Null when unknown. Valid as long as the registry.
+  // Returns the factory, which the registry owns, or null if the name is unknown.
   const EngineFactory* find(std::string_view name) const;
 
-  // Claims options.dir for a persistent engine (identity.h), then opens. An unknown name's error
-  // lists the known ones.
+  // Opens the named engine. For a persistent engine it first checks the directory's identity (see
+  // identity.h). The error for an unknown name lists the registered engines.
   OpenedEngine open(std::string_view name, const OpenOptions& options) const;
 
-  // Sorted.
+  // Returns the registered names in sorted order.
   std::vector<std::string> names() const;
 
  private:

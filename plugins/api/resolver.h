@@ -1,4 +1,4 @@
-// What makes one value of siblings where a client asks for one.
+// The interface for conflict resolvers, which merge a key's concurrent values (siblings) into one.
 #pragma once
 
 #include <memory>
@@ -10,16 +10,16 @@
 
 namespace kindred::plugins {
 
-// Any thread, at any time. Must not wait: it runs on event loops.
+// Implementations must be thread-safe, and must not block because they run on event loops.
 class Resolver {
  public:
   virtual ~Resolver() = default;
 
-  // One value of those of a key's siblings, which may be any bytes. Every node must come to the
-  // same one whatever it met first, so the result may depend on the key and on the set of `values`
-  // alone: not on their order, repetitions, time, chance or anything outside. Resolving the result
-  // together with values that it was made of must give it again: it is written back. Where it
-  // fails, a read shows the newest sibling and a read-modify-write is refused.
+  // Merges the sibling `values`, which are arbitrary bytes, into one value. All nodes must agree,
+  // so the result may depend only on the key and the set of values, not on order, duplicates, time
+  // or other state. The result is written back, so resolving it again with any of its inputs must
+  // return the same result.
+  // If this fails, reads return the newest sibling and read-modify-write commands are refused.
   virtual Status resolve(std::string_view key, std::span<const std::string_view> values,
                          std::string* resolved) const = 0;
 };

@@ -1,11 +1,11 @@
 /*
- * The C ABI by which resolvers load as shared objects. C99; needs abi.h beside it.
+ * The C ABI for conflict resolver plugins. This C99 header depends only on abi.h.
  *
- * A plugin exports one function, kindred_resolver_plugin_entry, that returns a table. Versions,
- * memory and errors follow abi.h's rules. One shared object may export an engine as well.
+ * A plugin exports one function, kindred_resolver_plugin_entry, which returns a function table. The
+ * rules in abi.h for versions, memory and errors apply. The same shared object may also export a
+ * storage engine.
  *
- * Threads. resolve may be called by several threads at the same time, and runs on event loops: it
- * must not wait for anything.
+ * Threads. resolve must be thread-safe, and must not block because it runs on event loops.
  */
 #pragma once
 
@@ -15,25 +15,25 @@
 extern "C" {
 #endif
 
-/* C has typedef alone. NOLINTBEGIN(modernize-use-using) */
+/* C has no alias declarations. NOLINTBEGIN(modernize-use-using) */
 
 #define KINDRED_RESOLVER_ABI_VERSION 1u
 
-/* Takes a copy of the resolved value. To be called once a resolve that succeeds. */
+/* Copies the resolved value. A successful resolve must call this exactly once. */
 typedef void (*kindred_result_sink)(void* context, kindred_bytes resolved);
 
 typedef struct kindred_resolver_plugin {
   uint32_t abi_version; /* KINDRED_RESOLVER_ABI_VERSION */
   uint32_t struct_size; /* sizeof(kindred_resolver_plugin) as the plugin was compiled */
-  const char* name;     /* a-z, 0-9, '-' and '_'; no built-in's */
+  const char* name;     /* a-z, 0-9, '-' and '_'; must not be a built-in name */
 
-  /* Mandatory. Makes one value of count siblings' values, at least two and no two the same, in byte
-   * order. plugins/api/resolver.h says what the result may depend on. */
+  /* This function is mandatory. It merges at least two distinct values, given in byte order,
+   * into one. See plugins/api/resolver.h for the requirements on the result. */
   int32_t (*resolve)(kindred_bytes key, const kindred_bytes* values, size_t count,
                      kindred_result_sink sink, void* context, kindred_error* error);
 } kindred_resolver_plugin;
 
-/* What a plugin defines. The table is the plugin's and stays valid for the process's life. */
+/* The entry point that a plugin must define. The table must stay valid until the process exits. */
 #define KINDRED_RESOLVER_PLUGIN_SYMBOL "kindred_resolver_plugin_entry"
 KINDRED_PLUGIN_EXPORT const kindred_resolver_plugin* kindred_resolver_plugin_entry(void);
 

@@ -13,7 +13,7 @@ Status ResolverRegistry::register_resolver(std::string name,
                   "'" + name + "' is not a resolver name: use a-z, 0-9, '-' and '_'");
   }
   if (resolver == nullptr) {
-    return Status(StatusCode::kInvalidArgument, "resolver '" + name + "' is none");
+    return Status(StatusCode::kInvalidArgument, "resolver '" + name + "' is null");
   }
   const auto [position, inserted] = resolvers_.emplace(std::move(name), std::move(resolver));
   if (!inserted) {

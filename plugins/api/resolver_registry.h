@@ -1,4 +1,4 @@
-// The resolvers that a program knows by name. main() fills one; nothing registers itself.
+// The registry of conflict resolvers by name. main() registers each resolver explicitly.
 #pragma once
 
 #include <map>
@@ -11,23 +11,24 @@
 
 namespace kindred::plugins {
 
-// One thread while registering; afterwards const methods from any thread.
+// Registration is single-threaded. Afterwards the const methods are thread-safe.
 class ResolverRegistry {
  public:
-  // kInvalidArgument when the name is taken, empty, or holds anything but a-z, 0-9, '-' and '_'.
-  // "lww" and "siblings" are taken from the first: the store itself does what these say.
+  // Returns kInvalidArgument if the name is taken, empty, or contains anything but a-z, 0-9, '-'
+  // and '_'. "lww" and "siblings" are reserved because the server implements them itself.
   Status register_resolver(std::string name, std::shared_ptr<const Resolver> resolver);
 
-  // Null when unknown, and for the store's own. Valid as long as the registry.
+  // Returns the resolver, which the registry owns, or null for an unknown name, "lww" or
+  // "siblings".
   const Resolver* find(std::string_view name) const;
-  // Whether a keyspace may name it.
+  // Returns true if `name` is a valid resolver for a keyspace.
   bool knows(std::string_view name) const;
 
-  // Sorted, the store's own among them.
+  // Returns all names in sorted order, including "lww" and "siblings".
   std::vector<std::string> names() const;
 
  private:
-  // The store's own have none.
+  // The two reserved names map to null.
   std::map<std::string, std::shared_ptr<const Resolver>, std::less<>> resolvers_ = {
       {"lww", nullptr}, {"siblings", nullptr}};
 };

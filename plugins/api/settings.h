@@ -1,4 +1,4 @@
-// Reads an engine's settings, so that each engine refuses typing errors in the same words.
+// Parses engine settings, so that all engines report invalid settings consistently.
 #pragma once
 
 #include <charconv>
@@ -12,8 +12,8 @@
 
 namespace kindred::plugins {
 
-// Ask for each setting the engine has, then call finish(): it reports the first malformed or
-// unknown one. The list must outlive the reader. A name given twice: the last one counts.
+// Read each setting that the engine supports, then call finish(), which reports the first malformed
+// or unknown setting. The list must outlive the reader. If a name is repeated, the last value wins.
 class SettingsReader {
  public:
   explicit SettingsReader(const std::vector<std::pair<std::string, std::string>>& settings)
@@ -30,7 +30,8 @@ class SettingsReader {
     return found;
   }
 
-  // A decimal number within [min, max].
+  // Returns a decimal setting that must be within [min, max], or `otherwise` if it is absent or
+  // invalid.
   std::uint64_t number(std::string_view name, std::uint64_t otherwise, std::uint64_t min,
                        std::uint64_t max) {
     const std::string_view digits = text(name, {});
@@ -49,7 +50,7 @@ class SettingsReader {
     return value;
   }
 
-  // Keeps the first complaint for finish().
+  // Records an error. finish() reports the first one.
   void refuse(std::string message) {
     if (complaint_.empty()) {
       complaint_ = std::move(message);

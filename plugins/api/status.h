@@ -1,4 +1,4 @@
-// What an engine call came to. A value, never an exception.
+// The result of an engine call. Engines return errors and never throw.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@ namespace kindred::plugins {
 enum class StatusCode : std::int32_t {
   kOk = 0,
   kNotFound = 1,
-  // Only a call that may wait could answer.
+  // The operation cannot complete without blocking.
   kWouldBlock = 2,
   kIoError = 3,
   // The device, a quota or the engine's own limit is full; nothing was applied.
@@ -20,7 +20,7 @@ enum class StatusCode : std::int32_t {
   kReadOnly = 5,
   // Stored bytes fail the engine's own checks, or the directory is not what it should be.
   kCorruption = 6,
-  // The engine can't do this; its capabilities say so beforehand.
+  // The operation needs a capability that the engine does not have.
   kNotSupported = 7,
   kInvalidArgument = 8,
 };

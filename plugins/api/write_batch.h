@@ -1,4 +1,4 @@
-// Puts and deletes that an engine applies as one.
+// A list of puts and deletes that an engine applies atomically.
 #pragma once
 
 #include <cstddef>
@@ -38,11 +38,11 @@ class WriteBatch {
   bool empty() const { return operations_.empty(); }
   // Bytes of all keys and values together.
   std::size_t payload_bytes() const { return arena_.size(); }
-  // False when a key was empty, or a key or value over 4 GiB - 1; engines refuse such a batch
-  // whole.
+  // Returns false if a key was empty, or a key or value was 4 GiB or larger. Engines reject the
+  // entire batch in that case.
   bool well_formed() const { return well_formed_; }
 
-  // The order of iteration is the order of adding; of two operations on a key the later one wins.
+  // Returns operations in the order they were added. The last operation on a key wins.
   Operation operator[](std::size_t index) const {
     const Slot& slot = operations_[index];
     const char* key = arena_.data() + slot.offset;

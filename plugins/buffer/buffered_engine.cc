@@ -29,8 +29,10 @@ constexpr std::uint64_t kCacheBytes = 128 << 20;
 static_assert(kCacheBytes >= 2 * kBufferBytes, "else what is handed over leaves no room for reads");
 constexpr std::uint64_t kBufferBytesMin = 4096;
 constexpr std::uint64_t kBufferBytesMax = std::uint64_t{4} << 30;
-constexpr std::uint64_t kLogPerBuffer = 4;  // so many times as long a log as the buffer is large
-// What the engine gets at once: sorted batches of so many keys cost it least.
+// The maximum log size as a multiple of the buffer size.
+constexpr std::uint64_t kLogPerBuffer = 4;
+// The size limits for each batch of a flush. Engines apply sorted batches of this size most
+// cheaply.
 constexpr std::size_t kBatchKeys = 256;
 constexpr std::size_t kBatchBytes = 1 << 20;
 
@@ -38,13 +40,14 @@ struct PinnedWritten {
   Written written;
 };
 
-// Writes that go to the engine together, with the logs that hold them.
+// A set of buffered writes that are flushed to the engine together, and their log files.
 struct Generation {
-  // The read cache keeps it once the engine has all of it.
+  // The buffered writes. After the flush, this table becomes a layer of the read cache.
   std::shared_ptr<WriteTable> table = std::make_shared<WriteTable>();
-  std::shared_ptr<WriteLog> log;   // null: nothing was logged yet
-  std::vector<std::string> paths;  // of all its logs
-  bool is_synced = false;          // for good, as it takes no more writes; under write_mutex_
+  std::shared_ptr<WriteLog> log;  // Null until the first logged write.
+  std::vector<std::string> paths;  // The paths of this generation's log files.
+  // True once the generation is closed and its logs are synced. Guarded by write_mutex_.
+  bool is_synced = false;
 
   bool empty() const { return table->empty() && paths.empty(); }
   Status sync() const { return log != nullptr ? log->sync(log->bytes()) : sync_logs(paths); }
@@ -63,7 +66,7 @@ class BufferedEngine final : public Engine {
 
   ~BufferedEngine() override { static_cast<void>(close()); }
 
-  // Takes up what a run before left in its logs.
+  // Replays the logs left by the previous run and starts the flush thread.
   Status recover(bool salvages) {
     std::vector<std::string> paths;
     Status status = list_logs(dir_, &paths);
@@ -162,7 +165,7 @@ class BufferedEngine final : public Engine {
       }
       open_->table->prepare(batch, &prepared_);
       {
-        const std::unique_lock lock(mutex_);  // event loops wait for it
+        const std::unique_lock lock(mutex_);  // Keep this short: event loops block on this lock.
         open_->table->apply(batch, &prepared_);
       }
       prepared_.clear();
@@ -172,12 +175,13 @@ class BufferedEngine final : public Engine {
 
   Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) override;
 
-  // What is buffered goes first: the engine erases it with its own.
+  // Flushes the buffer first, so that the engine's range erase also covers buffered keys.
   Status erase(std::string_view begin, std::string_view end) override {
     if (Status status = hand_over_all(); !status.ok()) {
       return status;
     }
-    // A generation that comes to the engine in front of it must not come to the cache behind it.
+    // Exclude flushes. Otherwise a generation flushed before the erase could enter the cache after
+    // it.
     const std::lock_guard handing(engine_mutex_);
     Status status = engine_->erase(begin, end);
     cache_.clear();
@@ -185,7 +189,8 @@ class BufferedEngine final : public Engine {
   }
 
   EngineStats stats() override {
-    const std::shared_lock lock(mutex_);  // so no generation ends between engine and table
+    // Prevents a flush from completing while its records are counted.
+    const std::shared_lock lock(mutex_);
     EngineStats stats = engine_->stats();
     std::uint64_t log_bytes = 0;
     std::uint64_t records = 0;
@@ -198,7 +203,7 @@ class BufferedEngine final : public Engine {
       }
     }
     stats.memory_bytes += cache_.bytes();
-    // What is written over counts twice until the engine has it.
+    // An overwritten key counts twice until it has been flushed.
     stats.records += records - std::min<std::uint64_t>(records, handed_keys_);
     stats.disk_bytes += log_bytes;
     stats.others.emplace_back("buffered-keys",
@@ -212,7 +217,7 @@ class BufferedEngine final : public Engine {
     if (Status status = hand_over_all(); !status.ok()) {
       return status;
     }
-    // Not while the next ones are half with the engine.
+    // Exclude flushes, so that the checkpoint never contains part of a generation.
     const std::lock_guard handing(engine_mutex_);
     {
       const std::shared_lock lock(mutex_);
@@ -223,7 +228,8 @@ class BufferedEngine final : public Engine {
     return engine_->checkpoint(dir);
   }
 
-  // What the engine does not take any more stays in the logs.
+  // Flushes and closes the engine. Writes that cannot be flushed stay in the logs for the next
+  // start.
   Status close() override {
     if (!hands_over_.joinable()) {
       return Status();
@@ -255,30 +261,30 @@ class BufferedEngine final : public Engine {
     return cache_.find(key, written);
   }
 
-  // `value` was read from the engine.
+  // Adds a value that was read from the engine to the read cache.
   void keep(std::string_view key, std::string_view value, std::uint64_t epoch) {
     if (cache_.add(key, value, epoch)) {
       wake_collector();
     }
   }
-  // The thread that hands over also frees what the cache drops.
+  // Wakes the flush thread, which also frees evicted cache layers.
   void wake_collector() {
-    { const std::lock_guard lock(mutex_); }  // it has either seen that there is work, or waits
+    { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
     changed_.notify_all();
   }
 
-  // The rest of these: with write_mutex_ held.
+  // The following methods require write_mutex_ to be held.
   Status log_batch(const WriteBatch& batch);
   Status make_room();
   Status sync_closed();
   Status close_generation();
   Status wait_for_engine(std::unique_lock<std::shared_mutex>* lock);
 
-  // Without it: whatever was written before is handed over, or on the device.
+  // These two methods flush or sync all earlier writes. The caller must not hold write_mutex_.
   Status hand_over_all();
   Status sync_all();
 
-  // On its own thread.
+  // The following methods run on the flush thread.
   void hand_over_loop();
   bool has_to_hand_over() const { return closed_ != nullptr && (refusal_.ok() || tries_again_); }
   Status hand_over(const Generation& generation);
@@ -290,24 +296,24 @@ class BufferedEngine final : public Engine {
 
   ReadCache cache_;
 
-  std::mutex write_mutex_;  // one writer at a time; locked before mutex_
+  std::mutex write_mutex_;  // Serializes writers. Lock it before mutex_.
   std::uint64_t last_number_ = 0;
   WriteTable::Prepared prepared_;
 
-  std::mutex engine_mutex_;  // while a generation is handed over; locked before mutex_
+  std::mutex engine_mutex_;  // Held during a flush. Lock it before mutex_.
 
   mutable std::shared_mutex mutex_;
   std::condition_variable_any changed_;
-  std::shared_ptr<Generation> open_;            // takes writes; never null
-  std::shared_ptr<Generation> closed_;          // is handed over; null: nothing is
-  std::atomic<std::uint64_t> handed_keys_ = 0;  // of `closed_`, so many has the engine by now
-  Status refusal_;                              // why the engine did not take `closed_`
-  bool tries_again_ = false;                    // somebody waits for another try
+  std::shared_ptr<Generation> open_;  // The generation that accepts writes. Never null.
+  std::shared_ptr<Generation> closed_;  // The generation being flushed, or null.
+  std::atomic<std::uint64_t> handed_keys_ = 0;  // The number of keys of `closed_` flushed so far.
+  Status refusal_;  // The error from the last attempt to flush `closed_`.
+  bool tries_again_ = false;  // True if a caller is waiting for a failed flush to be retried.
   bool is_closing_ = false;
   std::thread hands_over_;
 };
 
-// A log begins with the first write that needs it: a disk that takes none can be read from.
+// Creates the log file on the first write, so that a full or read-only disk can still serve reads.
 Status BufferedEngine::log_batch(const WriteBatch& batch) {
   if (open_->log == nullptr) {
     if (Status status = make_directory(dir_); !status.ok()) {
@@ -325,8 +331,8 @@ Status BufferedEngine::log_batch(const WriteBatch& batch) {
   return open_->log->append(batch);
 }
 
-// For one more batch. While the engine refuses what it was to take, so does the buffer: it would
-// only grow.
+// Makes room for another batch. While flushes fail, writes fail too, so the buffer cannot grow
+// without bound.
 Status BufferedEngine::make_room() {
   const std::shared_ptr<WriteLog>& log = open_->log;
   const bool is_full = open_->table->bytes() >= buffer_bytes_ ||
@@ -342,8 +348,8 @@ Status BufferedEngine::make_room() {
   return is_full || is_broken ? close_generation() : Status();
 }
 
-// A synced write stands on all before it, which may lie in the log before, or in a run before's: a
-// large collection's head comes behind its elements.
+// Makes the closed generation durable. A synced write may depend on earlier writes in the previous
+// log: for example, the head record of a large collection is written after its elements.
 Status BufferedEngine::sync_closed() {
   std::shared_ptr<Generation> closed;
   {
@@ -361,7 +367,7 @@ Status BufferedEngine::sync_closed() {
   return wait_for_engine(&lock);
 }
 
-// Until nothing is being handed over, or the engine has refused once more.
+// Waits until the current flush succeeds or fails. A flush that has already failed is retried once.
 Status BufferedEngine::wait_for_engine(std::unique_lock<std::shared_mutex>* lock) {
   if (!refusal_.ok()) {
     tries_again_ = true;
@@ -381,7 +387,7 @@ Status BufferedEngine::close_generation() {
   return Status();
 }
 
-// Others may write meanwhile.
+// Flushes all earlier writes to the engine. Other threads may continue to write.
 Status BufferedEngine::hand_over_all() {
   std::shared_ptr<Generation> last;
   {
@@ -400,7 +406,7 @@ Status BufferedEngine::hand_over_all() {
   return closed_ != last ? Status() : refusal_;
 }
 
-// What was removed by range is the engine's to sync.
+// Syncs the logs and also the engine, because range erases bypass the logs.
 Status BufferedEngine::sync_all() {
   std::shared_ptr<WriteLog> logs[2];
   bool can_sync_logs = true;
@@ -410,7 +416,8 @@ Status BufferedEngine::sync_all() {
     for (std::size_t i = 0; i < std::size(logs); ++i) {
       if (generations[i] != nullptr && !generations[i]->paths.empty()) {
         logs[i] = generations[i]->log;
-        // Nobody knows what was synced of a run before's logs.
+        // Recovered or broken logs are not synced here. Their writes are flushed to the engine
+        // instead.
         can_sync_logs = can_sync_logs && logs[i] != nullptr && !logs[i]->is_broken();
       }
     }
@@ -453,7 +460,8 @@ void BufferedEngine::hand_over_loop() {
       tries_again_ = false;
       refusal_ = std::move(status);
       if (refusal_.ok()) {
-        // In one step for whoever looks for a key. What was not logged an engine may forget.
+        // Move the table into the cache under the lock, so that readers never miss a key. Unlogged
+        // writes are not cached, because the engine may lose them.
         if (closed_->paths.empty()) {
           cache_.clear();
         } else {
@@ -465,16 +473,16 @@ void BufferedEngine::hand_over_loop() {
     }
     changed_.notify_all();
     lock.unlock();
-    generation.reset();  // frees much, which nobody is to wait for
+    generation.reset();  // Freeing a generation is slow, so do it outside the lock.
     lock.lock();
   }
 }
 
-// Nobody writes to its table any more. The logs go once the engine holds all of it safely.
+// Flushes a closed generation to the engine, and removes its logs once the engine has synced.
 Status BufferedEngine::hand_over(const Generation& generation) {
   const bool is_logged = !generation.paths.empty();
-  // Else a start could replay the log's beginning over what the engine has of its end. A log that
-  // can't be synced is no reason to stop: the engine is where its writes get safe then.
+  // Sync the log first. Otherwise recovery could replay a prefix of it over newer flushed values. A
+  // failed sync is ignored, because completing the flush also makes the writes durable.
   static_cast<void>(generation.sync());
   WriteBatch batch;
   handed_keys_ = 0;
@@ -500,8 +508,8 @@ Status BufferedEngine::hand_over(const Generation& generation) {
   return status.ok() ? remove_logs(generation.paths) : status;
 }
 
-// Beside the engine's own: whatever was written before the scan is in one of the two generations of
-// now, which stay while it lasts, or the engine has it.
+// Merges the engine's scan with the two current generations, which stay alive during the scan.
+// Together they contain every earlier write.
 Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVisitor visitor) {
   std::shared_ptr<Generation> generations[2];
   {
@@ -517,7 +525,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   const auto seek = [&](std::string_view from, bool is_behind) {
     Next next;
     const std::shared_lock lock(mutex_);
-    for (const auto& generation : generations) {  // the newer one first: it has the last word
+    for (const auto& generation : generations) {  // The newer generation comes first and wins ties.
       if (generation == nullptr) {
         continue;
       }
@@ -531,7 +539,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   };
   bool goes_on = true;
   Next next = seek(begin, false);
-  // Shows what lies before `key`; all, without a bound.
+  // Visits the buffered entries before `key`, or all remaining entries if `is_bound` is false.
   const auto show_until = [&](std::string_view key, bool is_bound) {
     while (goes_on && next.is_there && (!is_bound || next.key < key)) {
       goes_on = next.written.is_removed() || visitor(next.key, next.written.value());
@@ -589,7 +597,8 @@ EngineFactory with_buffer(EngineFactory factory) {
     if (bytes != 0 || options.salvages) {
       return {Status(), std::move(engine)};
     }
-    // No buffer is wanted. The engine has first got what a run with one left in its logs.
+    // Buffering is disabled. Flush any logs recovered from an earlier run, then reopen the bare
+    // engine.
     Status status = engine->close();
     engine.reset();
     return status.ok() ? open(others) : OpenedEngine{std::move(status), nullptr};

@@ -1,5 +1,5 @@
-// Writes that are safe in a log and seen at once, and that an engine gets later, sorted and each
-// key once (the Dynamo paper, section 6.1, "durability and performance").
+// A write buffer in front of a storage engine (Dynamo paper, section 6.1). Writes are logged and
+// visible immediately. They are flushed to the engine later, sorted and deduplicated.
 #pragma once
 
 #include <cstdint>
@@ -8,13 +8,14 @@
 
 namespace kindred::plugins::buffer {
 
-// The engine's own settings, and beside them
-//   buffer-bytes [67108864]: how much is gathered before the engine gets it.
-//   read-cache-bytes [67108864]: how much of what the engine has already is answered from memory.
-// Up to three times as much memory may be in use while it is handed over, and eight times as much
-// log where keys are written again and again. Logs lie in `write-log` in the engine's directory,
-// and are gone after an orderly close. Capabilities stay. For engines that are persistent and can
-// sync, and that several threads may use.
+// Wraps an engine in a write buffer and a read cache, and adds two settings:
+// - buffer-bytes [64 MiB]: the amount of data buffered before a flush to the engine.
+// - read-cache-bytes [128 MiB]: the size of the cache of flushed and recently read records.
+//
+// During a flush, memory use can reach three times buffer-bytes. Logs can reach eight times
+// buffer-bytes if keys are overwritten repeatedly. They are kept in the `write-log` subdirectory
+// and removed on a clean close.
+// The engine must be persistent, thread-safe and able to sync. Its capabilities are unchanged.
 EngineFactory with_buffer(EngineFactory factory);
 
 }  // namespace kindred::plugins::buffer

@@ -7,9 +7,10 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-constexpr std::size_t kLayersMax = 4;             // a search goes through all of them
-constexpr std::size_t kLayersOfReads = 2;         // that fill the cache
-constexpr std::size_t kValueBytesMax = 16 << 10;  // event loops copy them
+constexpr std::size_t kLayersMax = 4;  // Kept small because a lookup may search every layer.
+constexpr std::size_t kLayersOfReads = 2;  // This many layers of read results fill the cache.
+// Larger values are too slow to copy on an event loop.
+constexpr std::size_t kValueBytesMax = 16 << 10;
 
 }  // namespace
 
@@ -41,7 +42,8 @@ bool ReadCache::add(std::string_view key, std::string_view value, std::uint64_t 
   WriteBatch batch;
   batch.put(key, value);
   const std::lock_guard lock(mutex_);
-  if (epoch != epoch_ || !dropped_.empty()) {  // what it took before is still to be freed
+  // The value may be stale, or evicted layers have not been freed yet.
+  if (epoch != epoch_ || !dropped_.empty()) {
     return false;
   }
   if (reads_ == nullptr || reads_->bytes() > bytes_max_ / kLayersOfReads) {
@@ -65,7 +67,7 @@ void ReadCache::take_over(std::shared_ptr<const WriteTable> written) {
 }
 
 void ReadCache::clear() {
-  std::deque<std::shared_ptr<const WriteTable>> layers;  // freed behind the lock
+  std::deque<std::shared_ptr<const WriteTable>> layers;  // Freed after the lock is released.
   const std::lock_guard lock(mutex_);
   ++epoch_;
   reads_.reset();
@@ -89,7 +91,8 @@ std::size_t ReadCache::bytes() const {
   return bytes_;
 }
 
-// The newest too, if it alone is too large: then nothing older is left that it hid.
+// Evicts layers, oldest first, until the cache is within its limits. This order ensures that an
+// eviction never exposes an older value.
 void ReadCache::drop_oldest() {
   while (bytes_ > bytes_max_ || layers_.size() > kLayersMax) {
     bytes_ -= layers_.back()->bytes();

@@ -1,4 +1,4 @@
-// What was written or read lately, as an engine has it.
+// A cache of records that were recently flushed to the engine or read from it.
 #pragma once
 
 #include <atomic>
@@ -14,27 +14,28 @@
 
 namespace kindred::plugins::buffer {
 
-// Layers of records: newer ones hide older ones, and the oldest go where all are too large. A
-// record that is asked for again is then read again, so what is hot stays. Any thread.
+// The cache is a stack of tables, called layers, in which newer layers shadow older ones. When it
+// is full, the oldest layer is evicted, and hot records return on their next read. Thread-safe.
 class ReadCache {
  public:
-  // 0: it keeps nothing.
+  // A limit of 0 disables the cache.
   explicit ReadCache(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
   bool find(std::string_view key, Written* written) const;
-  // Brings what find() will look at near.
+  // Prefetches the memory that find() will access into the CPU cache.
   void prefetch(WriteTable::Wanted* wanted) const;
 
-  // Goes on whenever the engine has changed. A read asks before it begins, since what it finds may
-  // be old once it ends.
+  // Returns a counter that increases whenever the engine's contents change. A reader samples it
+  // before reading the engine, so that add() can reject a stale result.
   std::uint64_t epoch() const { return epoch_.load(std::memory_order_acquire); }
-  // What a read found that began in that epoch. On event loops, so what goes for it is freed by
-  // free_dropped(), before which nothing more is taken; true: it has something to free now.
+  // Caches a value whose read began in `epoch`. This runs on event loops, so it does not free
+  // evicted layers. It returns true if free_dropped() must be called, and caches nothing more until
+  // then.
   bool add(std::string_view key, std::string_view value, std::uint64_t epoch);
 
-  // The engine has all of `written`, which nobody changes any more.
+  // Adds a completely flushed, immutable table as the newest layer.
   void take_over(std::shared_ptr<const WriteTable> written);
-  // The engine was changed by other ways.
+  // Empties the cache. Call this after an engine change that the cache does not reflect.
   void clear();
   bool has_dropped() const;
   void free_dropped();
@@ -47,9 +48,10 @@ class ReadCache {
   const std::size_t bytes_max_;
   mutable std::mutex mutex_;
   std::atomic<std::uint64_t> epoch_{0};
-  std::deque<std::shared_ptr<const WriteTable>> layers_;  // the newest first
-  std::shared_ptr<WriteTable> reads_;  // the first of them, where that takes what is read
-  std::size_t bytes_ = 0;              // of the layers
+  std::deque<std::shared_ptr<const WriteTable>> layers_;  // Ordered newest first.
+  /// The newest layer if it accepts read results, otherwise null.
+  std::shared_ptr<WriteTable> reads_;
+  std::size_t bytes_ = 0;  // The total size of all layers.
   std::vector<std::shared_ptr<const WriteTable>> dropped_;
 };
 

@@ -1,4 +1,4 @@
-#define XXH_INLINE_ALL  // only its header is needed
+#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/buffer/write_log.h"
 
 #include <dirent.h>
@@ -21,10 +21,12 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-// A file begins with its mark (4) and the seed of its checksums (8), which nobody who has a value
-// stored can know. Of a record: mark (4), bytes of the body (8), how much of the file was on the
-// device (8), checksum of these two and of the body (8), then the body. Of an operation in it: kind
-// (1), bytes of key and value (4 each), key, value.
+// The log format, with sizes in bytes:
+// - File header: magic (4), random checksum seed (8). The seed prevents clients from forging
+// records.
+// - Record: magic (4), body size (8), synced file length (8), checksum (8), body. The checksum
+// covers the two lengths and the body.
+// - Each operation in a body: kind (1), key size (4), value size (4), key, value.
 constexpr std::string_view kFileMark = "KWL1";
 constexpr std::string_view kMark = "KWLr";
 constexpr std::size_t kFileHeadBytes = 12;
@@ -33,10 +35,11 @@ constexpr std::size_t kOperationBytes = 9;
 constexpr std::string_view kSuffix = ".log";
 constexpr int kNameDigits = 12;
 constexpr std::uint64_t kReservedMin = 64 << 10;
-constexpr std::uint64_t kReservedMax = 512 << 10;  // the next sync writes it
-// So many zeros at least lie behind each record, and are synced with it.
+// Preallocation is capped because the next sync has to write the zeros.
+constexpr std::uint64_t kReservedMax = 512 << 10;
+// The minimum number of zero bytes that follow the last record and are synced with it.
 constexpr std::uint64_t kMarginBytes = 32 << 10;
-constexpr std::size_t kSectorBytes = 512;  // what a device writes whole or not at all
+constexpr std::size_t kSectorBytes = 512;  // The unit that a disk writes atomically.
 constexpr std::size_t kRetainedBytes = std::size_t{1} << 20;
 
 Status error_of(const std::string& what) {
@@ -86,8 +89,8 @@ std::uint64_t checksum_of(std::uint64_t seed, const char* record, std::size_t bo
 }
 
 struct Record {
-  std::size_t bytes = 0;     // of the whole; 0: none begins there
-  std::uint64_t synced = 0;  // so much of the file was on the device when it was written
+  std::size_t bytes = 0;  // The size including the header, or 0 if there is no valid record.
+  std::uint64_t synced = 0;  // The synced length of the file when the record was written.
 };
 
 Record read_record(std::string_view from, std::uint64_t seed, WriteBatch* batch) {
@@ -107,7 +110,8 @@ bool is_zeros(std::string_view bytes) {
   return bytes.find_first_not_of('\0') == std::string_view::npos;
 }
 
-// Whether a sector's part of these bytes of the file was never written, as it seems.
+// Returns true if the part of [begin, end) in some sector is all zeros, which suggests that the
+// sector was never written.
 bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
   while (begin < end) {
     const std::size_t next = std::min(end, (begin / kSectorBytes + 1) * kSectorBytes);
@@ -119,7 +123,8 @@ bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
   return false;
 }
 
-// Whether a record is sound if mark and length are taken from its operations, not from its head.
+// Returns true if the record's checksum matches when its magic is ignored and its length is derived
+// from its operations. In that case only the header is corrupt.
 bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
   std::size_t end = kHeadBytes;
   while (from.size() - end >= kOperationBytes && static_cast<std::uint8_t>(from[end]) <= 1 &&
@@ -136,9 +141,9 @@ bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
   return checksum_of(seed, record.data(), body_bytes) == get<std::uint64_t>(&record[20]);
 }
 
-// What is wrong with the place where a log's intact records end; empty where a crash explains it.
-// A crash leaves zeros in place of sectors that were not written, and the file no shorter than it
-// was at the last sync. `synced`: as the last intact record has it.
+// Describes the corruption at offset `at`, where the intact records end, or returns an empty string
+// if a crash explains it. A crash leaves zeros in unwritten sectors and never shortens the file
+// below its synced size. `synced` comes from the last intact record.
 std::string_view harm_at_end(std::string_view file, std::size_t at, std::uint64_t seed,
                              std::uint64_t synced) {
   const std::string_view rest = file.substr(at);
@@ -177,7 +182,7 @@ Status write_at(int file, std::string_view bytes, std::uint64_t at) {
   return Status();
 }
 
-// A file's bytes, read as they are looked at.
+// A read-only memory mapping of a file.
 class MappedFile {
  public:
   MappedFile() = default;
@@ -215,7 +220,7 @@ class MappedFile {
   std::size_t size_ = 0;
 };
 
-// The one that `path` lies in.
+// Syncs the directory that contains `path`.
 Status sync_directory(const std::string& path) {
   const int directory =
       ::open(path.substr(0, path.rfind('/')).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -332,7 +337,8 @@ Status WriteLog::append(const WriteBatch& batch) {
   return Status();
 }
 
-// Twice as much each time, so that a short log stays small and a long one seldom grows.
+// Preallocates the file in doubling steps, so that a short log stays small and a long one rarely
+// grows.
 Status WriteLog::reserve(std::uint64_t bytes) {
   static const std::string zeros(kReservedMin, '\0');
   const std::uint64_t more = std::clamp(reserved_bytes_, kReservedMin, kReservedMax);
@@ -341,7 +347,8 @@ Status WriteLog::reserve(std::uint64_t bytes) {
     const std::uint64_t piece = std::min(wanted - reserved_bytes_, kReservedMin);
     if (Status status = write_at(file_, std::string_view(zeros).substr(0, piece), reserved_bytes_);
         !status.ok()) {
-      return reserved_bytes_ >= bytes ? Status() : status;  // the last of a full disk
+      // On a nearly full disk, succeed if the record itself fits.
+      return reserved_bytes_ >= bytes ? Status() : status;
     }
     reserved_bytes_ += piece;
   }
@@ -358,7 +365,7 @@ Status WriteLog::sync(std::uint64_t bytes) {
     is_syncing_ = true;
     lock.unlock();
     const std::uint64_t written_bytes =
-        this->bytes();  // what others have written by now is synced with it
+        this->bytes();  // The sync also covers everything that other threads have appended so far.
     const bool ok = ::fdatasync(file_) == 0;
     Status status = ok ? Status() : error_of("can't sync");
     lock.lock();
@@ -366,7 +373,7 @@ Status WriteLog::sync(std::uint64_t bytes) {
     if (ok) {
       synced_bytes_ = std::max(synced_bytes_, written_bytes);
     } else {
-      is_broken_ = true;  // the system may have dropped what it could not write
+      is_broken_ = true;  // After a failed sync, the kernel may have dropped the dirty pages.
     }
     synced_.notify_all();
     if (!ok) {
@@ -385,7 +392,7 @@ Status read_log(const std::string& path, bool bears_damage,
   }
   const std::string_view bytes = file.bytes();
   if (bytes.size() < kFileHeadBytes || is_zeros(bytes.substr(0, kFileHeadBytes))) {
-    return Status();  // a crash came before the first sync
+    return Status();  // The node crashed before the file was first synced.
   }
   if (!bytes.starts_with(kFileMark) && !bears_damage) {
     return harmed(path, "damaged", 0);
@@ -406,7 +413,8 @@ Status read_log(const std::string& path, bool bears_damage,
     if (is_behind_damage && !bears_damage && record.synced > damaged_at) {
       return harmed(path, "damaged", damaged_at);
     }
-    // Else a loss of power took what was not synced yet, and left some of what came behind it.
+    // Records after a gap in unsynced data are left over from a power loss. Only a salvage replays
+    // them.
     if (!is_behind_damage || bears_damage) {
       replay(batch);
       synced = record.synced;

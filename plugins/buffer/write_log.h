@@ -1,4 +1,4 @@
-// A file of batches that an engine has yet to take.
+// The write-ahead log for batches that have not been flushed to the engine yet.
 #pragma once
 
 #include <atomic>
@@ -16,24 +16,25 @@
 
 namespace kindred::plugins::buffer {
 
-// Only ever appended to. Each batch has a checksum, so one that a loss of power cut short is known.
-// Zeros lie ahead of what is written: a sync of a file that does not grow costs a third less CPU,
-// and the file system need not write its journal for it.
-// append() is for one thread at a time, sync() for any.
+// An append-only log file. Each batch has a checksum, so torn writes are detected. The file is
+// preallocated with zeros, because syncing a file that has not grown takes a third less CPU and
+// needs no file system journal write.
+// Calls to append() must be serialized. sync() is thread-safe.
 class WriteLog {
  public:
-  // Makes the file, which must not exist, and its entry in the directory durable.
+  // Creates the file, which must not exist, and syncs its directory.
   static Status create(const std::string& path, std::unique_ptr<WriteLog>* log);
   ~WriteLog();
   WriteLog(const WriteLog&) = delete;
   WriteLog& operator=(const WriteLog&) = delete;
 
-  // Handed to the operating system. After an error the next batch takes the same place.
+  // Writes the batch without syncing. After an error, the next batch is written at the same offset.
   Status append(const WriteBatch& batch);
-  // Everything up to `bytes` is on the device. Concurrent calls share syncs.
+  // Makes the first `bytes` of the log durable. Concurrent calls share syncs.
   Status sync(std::uint64_t bytes);
   std::uint64_t bytes() const { return bytes_.load(std::memory_order_acquire); }
-  // Nothing may be appended any more: what is there is read as far as it is intact.
+  // Returns true after a failed sync. Nothing more may be appended, but the intact prefix can be
+  // replayed.
   bool is_broken() const;
 
  private:
@@ -42,9 +43,9 @@ class WriteLog {
 
   const int file_;
   const std::uint64_t seed_;
-  std::atomic<std::uint64_t> bytes_;  // written whole
-  std::uint64_t reserved_bytes_;      // the file's size
-  std::string record_;                // its memory is used again
+  std::atomic<std::uint64_t> bytes_;  // The end offset of the last complete record.
+  std::uint64_t reserved_bytes_;  // The file size, including preallocated space.
+  std::string record_;  // A reusable buffer for encoding records.
 
   mutable std::mutex mutex_;
   std::condition_variable synced_;
@@ -53,23 +54,23 @@ class WriteLog {
   bool is_broken_ = false;
 };
 
-// Calls `replay` with each batch, in order, up to where a crash or a loss of power left nothing
-// whole. Damage that these can't explain is kCorruption; if it is to be borne, whatever is intact
-// is replayed.
+// Calls `replay` for each batch in order, stopping at a tail that was torn by a crash. Any other
+// damage returns kCorruption, unless `bears_damage` is set, in which case all intact batches are
+// replayed.
 Status read_log(const std::string& path, bool bears_damage,
                 const std::function<void(const WriteBatch& batch)>& replay);
 
-// Durably. Those that are not there are no error.
+// Removes the files durably. Missing files are ignored.
 Status remove_logs(const std::vector<std::string>& paths);
-// Puts what a run before wrote on the device. Those that are not there are no error.
+// Syncs log files left by a previous run. Missing files are ignored.
 Status sync_logs(const std::vector<std::string>& paths);
-// Durably. One that is there is no error.
+// Creates the directory durably, unless it already exists.
 Status make_directory(const std::string& dir);
-// The files that lie in `dir`, the oldest first; none where there is no such directory.
+// Lists the log files in `dir`, oldest first. A missing directory is treated as empty.
 Status list_logs(const std::string& dir, std::vector<std::string>* paths);
-// How the log with that number is called.
+// Returns the path of the log file with the given sequence number.
 std::string log_path(const std::string& dir, std::uint64_t number);
-// The number of that name; 0: it is no log.
+// Returns the sequence number in a log file's name, or 0 if `path` is not a log file.
 std::uint64_t log_number(std::string_view path);
 
 }  // namespace kindred::plugins::buffer

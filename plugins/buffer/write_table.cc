@@ -1,4 +1,4 @@
-#define XXH_INLINE_ALL  // only its header is needed
+#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/buffer/write_table.h"
 
 #include <xxhash.h>
@@ -11,8 +11,9 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-constexpr std::size_t kItemBytes = 150;  // beside key and value
-constexpr std::size_t kRoomGrain = 16;   // values grow and shrink in place within it
+constexpr std::size_t kItemBytes = 150;  // The estimated memory overhead per entry.
+// Buffer sizes are rounded up to this, so that values can grow slightly in place.
+constexpr std::size_t kRoomGrain = 16;
 
 }  // namespace
 
@@ -57,7 +58,8 @@ void WriteTable::Item::Free::operator()(Item* item) const noexcept {
 }
 
 std::uint32_t WriteTable::hash_of(std::string_view key) {
-  static const std::uint64_t seed = std::random_device()();  // nobody can choose keys that meet
+  // A random seed prevents clients from choosing colliding keys.
+  static const std::uint64_t seed = std::random_device()();
   return static_cast<std::uint32_t>(XXH3_64bits_withSeed(key.data(), key.size(), seed));
 }
 
@@ -80,11 +82,12 @@ WriteTable::Item* WriteTable::look_up(std::string_view key, std::uint32_t hash) 
   return nullptr;
 }
 
-// Slots, items, values: the address of each is known once the one before is there.
+// Prefetches slots, items and values in three passes, because each holds the address of the next.
 std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
                                    std::uint32_t* absent) const {
   constexpr std::size_t kLineBytes = 64;
-  constexpr std::size_t kNearBytesMax = 6 * kLineBytes;  // the processor goes on by itself
+  // The hardware prefetcher handles the rest of a longer value.
+  constexpr std::size_t kNearBytesMax = 6 * kLineBytes;
   const std::size_t mask = slots_.size() - 1;
   for (const std::uint32_t hash : hashes) {
     __builtin_prefetch(&slots_[hash & mask]);
@@ -99,7 +102,8 @@ std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
     if (const Item* item = slots_[at].item; item != nullptr) {
       items[found++] = item;
       __builtin_prefetch(item);
-      __builtin_prefetch(reinterpret_cast<const char*>(item) + kLineBytes - 1);  // its key
+      // The key follows the item and may be in the next cache line.
+      __builtin_prefetch(reinterpret_cast<const char*>(item) + kLineBytes - 1);
     } else if (absent != nullptr) {
       *absent++ = hash;
     }
@@ -129,7 +133,7 @@ WriteTable::Place WriteTable::lower_bound(const Key& key) const {
   if (leaves_.empty()) {
     return {};
   }
-  // The last leaf that begins in front of the key, or the first one.
+  // Find the last leaf that starts before the key, or else the first leaf.
   std::size_t low = 0;
   std::size_t high = leaves_.size();
   while (high - low > 1) {
@@ -144,7 +148,9 @@ WriteTable::Place WriteTable::lower_bound(const Key& key) const {
   while (begin < end) {
     const std::size_t middle = (begin + end) / 2;
     const std::uint64_t head = leaf.heads[middle];
-    if (head == key.head) {  // as among the elements of a collection: one of these is compared next
+    // Equal prefixes are common among a collection's elements. Prefetch both candidates for the
+    // next comparison.
+    if (head == key.head) {
       __builtin_prefetch(leaf.items[(begin + middle) / 2].get() + 1);
       __builtin_prefetch(leaf.items[(middle + end) / 2].get() + 1);
     }
@@ -255,13 +261,14 @@ void WriteTable::apply(const WriteBatch& batch, Prepared* prepared) {
     auto& [item, hash, fits, written] = prepared->writes_[i];
     const auto [kind, key, value] = batch[i];
     if (item == nullptr) {
-      item = look_up(key, hash);  // it may be in the batch twice
+      item = look_up(key, hash);  // An earlier operation in this batch may have added the key.
       if (item == nullptr) {
         item = &insert(key, hash);
         bytes_ += kItemBytes + key.size();
       }
     }
-    // Another write of the same key may have come between.
+    // Check the capacity again, because an earlier operation in this batch may have replaced the
+    // buffer.
     if (fits && item->written.has_room_for(value) && item->written.overwrite(value)) {
       continue;
     }

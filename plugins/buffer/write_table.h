@@ -1,4 +1,4 @@
-// Writes in memory, in byte order.
+// An in-memory table of buffered writes, sorted by key.
 #pragma once
 
 #include <atomic>
@@ -15,11 +15,11 @@
 
 namespace kindred::plugins::buffer {
 
-// What was written of a key last: a value, or that it was removed. Cheap to copy; copies share
-// their bytes, which may go from thread to thread.
+// The latest write to a key, which is either a value or a deletion. Copies share a
+// reference-counted buffer and may be passed between threads.
 class Written {
  public:
-  Written() noexcept = default;  // removed
+  Written() noexcept = default;  // Represents a deletion.
   explicit Written(std::string_view value);
   Written(const Written& other) noexcept : block_(other.block_), size_(other.size_) {
     if (block_ != nullptr) {
@@ -42,23 +42,24 @@ class Written {
   bool is_removed() const { return block_ == nullptr; }
   std::string_view value() const { return {block_ != nullptr ? block_->bytes() : nullptr, size_}; }
 
-  // What a reader touches: the count of owners and the value. None of it is read here.
+  // Returns the memory range of the reference count and the value, for prefetching, without
+  // accessing it.
   std::span<const char> block() const {
     return {reinterpret_cast<const char*>(block_), block_ != nullptr ? sizeof(Block) + size_ : 0};
   }
-  // What it takes of memory for bytes.
+  // Returns the capacity of the buffer in bytes.
   std::size_t room() const { return block_ != nullptr ? block_->room : 0; }
-  // Whether a value may take the place of this one's.
+  // Returns true if `value` fits in the buffer and uses at least half of it.
   bool has_room_for(std::string_view value) const {
     return block_ != nullptr && value.size() <= block_->room && value.size() >= block_->room / 2;
   }
-  // Puts it there; false, and nothing changes, where others own the bytes too. Nobody may copy this
-  // meanwhile.
+  // Overwrites the value in place, or returns false if the buffer is shared. No thread may copy
+  // this object during the call.
   bool overwrite(std::string_view value);
 
  private:
   struct Block {
-    char* bytes() { return reinterpret_cast<char*>(this + 1); }  // they lie behind it
+    char* bytes() { return reinterpret_cast<char*>(this + 1); }  // The value follows this header.
     std::atomic<std::uint32_t> owners{1};
     const std::size_t room;
   };
@@ -68,32 +69,32 @@ class Written {
   std::size_t size_ = 0;
 };
 
-// The last write of each key. Whoever uses it locks, but for prepare().
-//
-// Keys are found through a hash table, in three misses of the cache (slot, item, value), which
-// those of a pipeline's keys overlap. For their order there is a tree of two levels, leaves of up
-// to kLeafKeys keys, that is changed by new keys alone.
+// Maps each key to its latest write. The caller provides locking, which prepare() does not need.
+// Lookups use a hash table and take three cache misses (slot, item, value), which prefetching
+// overlaps across a pipeline. Ordered access uses a two-level tree with up to kLeafKeys keys per
+// leaf, which changes only when a key is added.
 class WriteTable {
  public:
   WriteTable() = default;
   WriteTable(const WriteTable&) = delete;
   WriteTable& operator=(const WriteTable&) = delete;
 
-  // What a batch takes of time, done before apply(): finding the keys that are there, and memory
-  // for values that don't fit where the old ones are. For the one who writes, beside any who read.
-  // Afterwards it has what was replaced, so that this is freed behind the lock too.
+  // Holds the slow part of applying a batch: the key lookups and the allocations. The single writer
+  // calls prepare() concurrently with readers, and then apply() under the lock. Afterwards this
+  // object holds the replaced values, so they can be freed outside the lock.
   class Prepared;
   void prepare(const WriteBatch& batch, Prepared* prepared) const;
   void apply(const WriteBatch& batch, Prepared* prepared);
   void apply(const WriteBatch& batch);
-  // Null where nothing was written of the key. Good until the next apply().
+  // Returns the latest write to `key`, or null. The pointer is valid until the next apply().
   const Written* find(std::string_view key) const;
 
-  static constexpr std::size_t kNearAtOnce = 16;  // as many misses as a processor has under way
-  // Keys that will soon be looked for, in one table after the other.
+  /// About the number of cache misses that a CPU can have in flight.
+  static constexpr std::size_t kNearAtOnce = 16;
+  // A group of keys to prefetch from several tables in succession.
   class Wanted {
    public:
-    // Takes kNearAtOnce off the front of `keys`, or all.
+    // Removes up to kNearAtOnce keys from the front of `keys`.
     explicit Wanted(std::span<const std::string_view>* keys);
     bool empty() const { return count_ == 0; }
 
@@ -102,19 +103,21 @@ class WriteTable {
     std::size_t count_;
     std::uint32_t hashes_[kNearAtOnce];
   };
-  // Brings what find() will look at near. The keys that are not here stay wanted.
+  // Prefetches the memory that find() will access. Keys that are not in this table remain in
+  // `wanted`.
   void prefetch(Wanted* wanted) const;
 
   struct Entry {
-    std::string_view key;  // good as long as the table
+    std::string_view key;  // Valid for the lifetime of the table.
     const Written* written = nullptr;
   };
-  // The first at or behind `key`, or strictly behind it; without a `written` where there is none.
+  // Returns the first entry >= `key`, or > `key` if `is_behind` is set. If there is none, `written`
+  // is null.
   Entry first(std::string_view key, bool is_behind) const;
 
   bool empty() const { return size_ == 0; }
   std::size_t size() const { return size_; }
-  // About what it takes.
+  // Returns the approximate memory use.
   std::size_t bytes() const { return bytes_; }
 
  private:
@@ -122,10 +125,10 @@ class WriteTable {
 
   struct Key {
     explicit Key(std::string_view key);
-    std::uint64_t head = 0;  // the first eight bytes as a number
+    std::uint64_t head = 0;  // The first eight bytes of the key as a big-endian number.
     std::string_view bytes;
   };
-  // Its key's bytes lie behind it, in the same block.
+  // A table entry. The key's bytes follow it in the same allocation.
   class Item {
    public:
     struct Free {
@@ -143,9 +146,10 @@ class WriteTable {
   };
   struct Slot {
     std::uint32_t hash = 0;
-    Item* item = nullptr;  // null: free
+    Item* item = nullptr;  // Null if the slot is free.
   };
-  using Slots = std::vector<Slot>;  // a power of two, at least a third of them free
+  /// The size is a power of two, and at least a third of the slots are free.
+  using Slots = std::vector<Slot>;
   struct Leaf {
     std::size_t count = 0;
     std::uint64_t heads[kLeafKeys];
@@ -156,22 +160,22 @@ class WriteTable {
     std::size_t index = 0;
   };
 
-  // The first that is not in front of the key; behind the last of a leaf where that is the next
-  // one's first.
+  // Returns the position of the first item >= `key`. If that item starts a leaf, the position may
+  // be one past the end of the previous leaf.
   Place lower_bound(const Key& key) const;
   const Item* at(const Place& place) const;
   static std::uint32_t hash_of(std::string_view key);
   static void enter(const Slot& entry, Slots* slots);
-  // Null where there is none.
+  // Returns the item for `key`, or null.
   Item* look_up(std::string_view key, std::uint32_t hash) const;
-  // Of up to kNearAtOnce keys. Returns how many are not here; `absent` gets them, unless it is
-  // null.
+  // Prefetches up to kNearAtOnce keys. Returns the number that are not in the table, and writes
+  // their hashes to `absent` unless it is null.
   std::size_t bring_near(std::span<const std::uint32_t> hashes, std::uint32_t* absent) const;
   Item& insert(std::string_view key, std::uint32_t hash);
   void split(std::size_t leaf);
 
   std::vector<std::unique_ptr<Leaf>> leaves_;
-  std::vector<Key> first_keys_;  // of each leaf
+  std::vector<Key> first_keys_;  // The first key of each leaf.
   Slots slots_ = Slots(64);
   std::size_t size_ = 0;
   std::size_t bytes_ = 0;
@@ -187,13 +191,13 @@ class WriteTable::Prepared {
  private:
   friend class WriteTable;
   struct Write {
-    Item* item = nullptr;  // null: a new key
+    Item* item = nullptr;  // The existing item, or null for a new key.
     std::uint32_t hash = 0;
-    bool fits = false;  // where the old value is
-    Written written;    // unless it fits
+    bool fits = false;  // True if the new value fits in the old value's buffer.
+    Written written;  // The newly allocated value, unless `fits` is set.
   };
   std::vector<Write> writes_;
-  Slots slots_;  // more of them, where new keys need it
+  Slots slots_;  // A larger hash table, if the new keys require one.
 };
 
 }  // namespace kindred::plugins::buffer

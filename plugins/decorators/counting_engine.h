@@ -1,4 +1,4 @@
-// Counts what is asked of an engine.
+// An engine wrapper that counts calls and bytes.
 #pragma once
 
 #include <atomic>
@@ -10,7 +10,8 @@
 
 namespace kindred::plugins {
 
-// Read from any thread while the engine works; figures of one moment need not fit together.
+// Any thread may read these counters. They are updated independently, so they do not form a
+// snapshot.
 struct EngineCounts {
   std::atomic<std::uint64_t> get{0};
   std::atomic<std::uint64_t> try_get{0};
@@ -22,17 +23,19 @@ struct EngineCounts {
   std::atomic<std::uint64_t> scan{0};
   std::atomic<std::uint64_t> erase{0};
   std::atomic<std::uint64_t> checkpoint{0};
-  // Calls that came to neither ok nor not found; try_get is not among them.
+  // The number of calls, other than try_get(), that returned neither kOk nor kNotFound.
   std::atomic<std::uint64_t> failed{0};
   std::atomic<std::uint64_t> operations_applied{0};
-  std::atomic<std::uint64_t> bytes_read{0};     // values found, keys and values scanned
-  std::atomic<std::uint64_t> bytes_written{0};  // keys and values of applied batches
+  /// The size of values read and of keys and values scanned.
+  std::atomic<std::uint64_t> bytes_read{0};
+  /// The size of the keys and values in applied batches.
+  std::atomic<std::uint64_t> bytes_written{0};
 };
 
-// Adds no lock and no wait; has the capabilities of what it wraps.
+// This wrapper never locks or blocks, and has the capabilities of the wrapped engine.
 class CountingEngine : public Engine {
  public:
-  // `counts` is shared with whoever reads it.
+  // The caller keeps a reference to `counts` in order to read the counters.
   CountingEngine(std::unique_ptr<Engine> engine, std::shared_ptr<EngineCounts> counts);
 
   Capabilities capabilities() const override;

@@ -1,4 +1,4 @@
-// Makes an engine fail, as a test's script says or at random from a seed.
+// An engine wrapper that injects scripted or seeded random failures for tests.
 #pragma once
 
 #include <array>
@@ -29,25 +29,26 @@ inline constexpr std::size_t kEngineCallCount = 8;
 
 struct Fault {
   Status status;
-  // The engine does the call and the caller hears of failure: an outcome unknown to it.
+  // If true, the call takes effect but still reports failure.
   bool after_the_call = false;
 };
 
-// The script, shared by the test and the engine. Any thread.
+// The schedule of faults, shared by a test and its FaultEngine. Thread-safe.
 class FaultPlan {
  public:
   explicit FaultPlan(std::uint64_t prng_seed = 0) : random_(prng_seed) {}
 
   // The next `count` calls of the kind fail, before any random fault is drawn.
   void fail_next(EngineCall call, std::size_t count, Fault fault);
-  // Each later call of the kind fails with a chance of `per_mille`; 0 ends it.
+  // Makes later calls of this kind fail with probability `per_mille` / 1000.
   void fail_randomly(EngineCall call, unsigned per_mille, Fault fault);
-  // Runs before every call, on its thread and outside the plan's lock: it may wait for the test.
+  // Sets a hook that runs on the calling thread before every engine call. It runs without the lock,
+  // so it may block.
   void set_hook(std::function<void(EngineCall)> hook);
-  // No more faults, no hook.
+  // Removes all scheduled faults and the hook.
   void clear();
 
-  // For the engine: runs the hook and draws the fault.
+  // Runs the hook and returns the fault to inject into this call, if any.
   std::optional<Fault> next(EngineCall call);
 
   std::uint64_t faults_injected() const;
@@ -67,8 +68,8 @@ class FaultPlan {
   std::uint64_t faults_injected_ = 0;
 };
 
-// Has the capabilities of what it wraps. A fault of kTryGet is always kWouldBlock; multi_get fails
-// for all keys.
+// Has the capabilities of the wrapped engine. An injected fault makes try_get() return kWouldBlock,
+// and makes multi_get() fail for all keys.
 class FaultEngine : public Engine {
  public:
   FaultEngine(std::unique_ptr<Engine> engine, std::shared_ptr<FaultPlan> plan);

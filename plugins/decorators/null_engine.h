@@ -1,12 +1,12 @@
-// An engine that takes everything and keeps nothing: what the store costs without one.
+// An engine that discards all writes, for measuring the server without storage costs.
 #pragma once
 
 #include "plugins/api/engine.h"
 
 namespace kindred::plugins {
 
-// Any thread. Every write succeeds, kGroup excepted, and every read finds nothing; so it is no
-// engine for the conformance suite.
+// Writes succeed unless they request kGroup, and reads find nothing, so this engine does not pass
+// the conformance suite. Thread-safe.
 class NullEngine : public Engine {
  public:
   Capabilities capabilities() const override;

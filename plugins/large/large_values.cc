@@ -26,9 +26,9 @@ constexpr std::uint64_t kFileValueBytes = 1 << 20;
 constexpr std::uint64_t kFileValueBytesMax = std::uint64_t{1} << 40;
 constexpr char kDirectory[] = "/large-values";
 
-// A file is complete and on the device before the engine gets the reference to it, so what a crash
-// leaves too much is a file that nobody refers to. A reference that the engine has durably replaced
-// never comes back: then the file may go.
+// A file is synced before its reference is written to the engine, so a crash can leave orphaned
+// files but no dangling references. A file is deleted only after its reference has been durably
+// replaced.
 class LargeValuesEngine final : public Engine {
  public:
   LargeValuesEngine(std::unique_ptr<Engine> engine, const OpenOptions& options,
@@ -45,7 +45,8 @@ class LargeValuesEngine final : public Engine {
 
   ~LargeValuesEngine() override { static_cast<void>(close()); }
 
-  // Before all else. Files that a run before left to nobody go while others are served.
+  // Must be called first. Starts the background thread that deletes orphaned files, including those
+  // of earlier runs.
   Status start(bool salvages) {
     std::vector<std::uint64_t> found;
     if (Status status = files_.list(&found); !status.ok()) {
@@ -77,9 +78,9 @@ class LargeValuesEngine final : public Engine {
         return status;
       }
       if (reference == missing) {
-        return Status(StatusCode::kCorruption, "large values: the file of a value is gone");
+        return Status(StatusCode::kCorruption, "large values: a referenced value file is missing");
       }
-      missing = reference;  // replaced since, as a rule
+      missing = reference;  // The value was probably overwritten concurrently, so retry.
     }
   }
 
@@ -141,15 +142,16 @@ class LargeValuesEngine final : public Engine {
       }
       failure = files_.read(Reference::decode(found), key, &value);
       if (failure.not_found()) {
-        failure = get(key, &value);  // as it is by now
+        // The file was deleted during the scan. Read the current value.
+        failure = get(key, &value);
       }
       if (failure.not_found()) {
         failure = Status();
         return true;
       }
       if (failure.code == StatusCode::kCorruption) {
-        // In place of a damaged value, so that a host, who checks its records, loses this one and
-        // not the whole range.
+        // Pass the reference in place of the corrupt value. The server's checksum then rejects this
+        // one record, and the scan continues.
         failure = Status();
         return visitor(key, found);
       }
@@ -191,7 +193,7 @@ class LargeValuesEngine final : public Engine {
     return stats;
   }
 
-  // No file goes between the engine's copy and the links to the files that it refers to.
+  // Blocks file deletion until the checkpoint has linked all the files that it references.
   Status checkpoint(const std::string& dir) override {
     const std::lock_guard removing(remove_mutex_);
     Status status = engine_->checkpoint(dir);
@@ -232,7 +234,7 @@ class LargeValuesEngine final : public Engine {
     return false;
   }
 
-  // Into a file, which `small` is to refer to.
+  // Writes `value` to a new file and adds its reference to the batch `small`.
   Status store(std::string_view key, std::string_view value, WriteBatch* small,
                std::vector<Stored>* stored) {
     const int is_short = value.size() <= kFileValueBytes ? 1 : 0;
@@ -248,7 +250,7 @@ class LargeValuesEngine final : public Engine {
     return status;
   }
 
-  // `stored`: the files that `batch` refers to.
+  // Applies a batch whose large values have been replaced by references to the files in `stored`.
   Status apply_small(const WriteBatch& batch, const std::vector<Stored>& stored,
                      Durability durability) {
     std::set<std::string> written;
@@ -262,23 +264,24 @@ class LargeValuesEngine final : public Engine {
       const std::lock_guard lock(mutex_);
       for (const Stored& one : stored) {
         files_of_[one.key].push_back(one.reference);
-        written.insert(one.key);  // somebody may have replaced it already
+        written.insert(one.key);  // Another thread may already have overwritten the key.
       }
       has_files_.store(!files_of_.empty(), std::memory_order_relaxed);
     } else if (status.code != StatusCode::kIoError) {
       remove_files(stored);
-    }  // else they may have been applied after all: the next start sees
+    }  // After kIoError the batch may have been applied, so its files stay until the next start.
     if (!written.empty()) {
       look_again(written);
     }
     return status;
   }
 
-  // What replaces a value with a file must not be lost with the process: the file goes.
+  // A write that replaces a file-backed value must survive a process crash, because the file will
+  // be deleted.
   static Durability logged(Durability asked) { return std::max(asked, Durability::kAsync); }
 
-  // Of a batch that was refused. Where the engine shows it all the same, or a file can't be
-  // removed, it is left to the next start.
+  // Deletes the files of a rejected batch. A file that is referenced anyway, or cannot be deleted,
+  // is left for the next start.
   void remove_files(const std::vector<Stored>& stored) {
     std::string shown;
     for (const Stored& one : stored) {
@@ -296,7 +299,7 @@ class LargeValuesEngine final : public Engine {
     return files_of_.contains(key);
   }
 
-  // These keys were written: files that they had may be nobody's now.
+  // Schedules a background check for orphaned files of these recently written keys.
   void look_again(const std::set<std::string>& keys) {
     {
       const std::lock_guard lock(mutex_);
@@ -306,7 +309,7 @@ class LargeValuesEngine final : public Engine {
     changed_.notify_all();
   }
 
-  // These run on a thread of their own.
+  // The following methods run on the cleanup thread.
   void take_up(const std::vector<std::uint64_t>& found);
   void remove_loop();
   bool remove_unused(const std::set<std::string>& keys);
@@ -317,24 +320,27 @@ class LargeValuesEngine final : public Engine {
   const std::uint64_t file_value_bytes_;
   bool is_closed_ = false;
 
-  std::mutex write_mutex_;  // one file after the other: they share a device with everybody's syncs
-  std::atomic<int> short_ones_waiting_{0};  // for it
+  // Serializes file writes, so that they do not starve other syncs on the same disk.
+  std::mutex write_mutex_;
+  // The number of smaller values waiting for write_mutex_.
+  std::atomic<int> short_ones_waiting_{0};
   std::uint64_t last_file_ = 0;
 
-  std::mutex remove_mutex_;  // while files go
+  std::mutex remove_mutex_;  // Held while files are deleted or a checkpoint is taken.
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  // Whatever the engine may refer to; a key has more than one while old ones wait to be removed.
+  // The files that may be referenced, by key. A key has several while its old files await deletion.
   std::map<std::string, std::vector<Reference>, std::less<>> files_of_;
   std::atomic<bool> has_files_{false};
-  std::set<std::string> doubtful_;  // keys with files that may be nobody's
-  bool is_due_ = false;             // to look at these
+  std::set<std::string> doubtful_;  // Keys whose files may be orphaned.
+  bool is_due_ = false;  // True if the cleanup thread should check `doubtful_`.
   bool is_closing_ = false;
   std::thread removes_;
 };
 
-// A file whose head is damaged tells no key: it stays.
+// Indexes the files found at startup. A file with a corrupt header has no known key and is left on
+// disk.
 void LargeValuesEngine::take_up(const std::vector<std::uint64_t>& found) {
   std::set<std::string> keys;
   for (const std::uint64_t file : found) {
@@ -365,19 +371,20 @@ void LargeValuesEngine::remove_loop() {
     const bool is_done = remove_unused(keys);
     lock.lock();
     if (!is_done) {
-      doubtful_.merge(keys);  // with the next ones, or by the next start
+      doubtful_.merge(keys);  // Retry these keys in the next cleanup.
     }
   }
 }
 
-// False where the engine or the device is in trouble.
+// Deletes the orphaned files of `keys`. Returns false on an engine or disk error.
 bool LargeValuesEngine::remove_unused(const std::set<std::string>& keys) {
   std::vector<Stored> unused;
   std::string value;
   for (const std::string& key : keys) {
     std::vector<Reference> files;
     {
-      // Before the engine is asked: it has had all of these by now.
+      // Copy the list before reading the engine, so that every listed reference was written before
+      // the read.
       const std::lock_guard lock(mutex_);
       const auto found = files_of_.find(key);
       files = found != files_of_.end() ? found->second : std::vector<Reference>();
@@ -393,7 +400,7 @@ bool LargeValuesEngine::remove_unused(const std::set<std::string>& keys) {
       }
     }
   }
-  // What took their place may not be on the device yet.
+  // Sync first, because the writes that replaced these files may not be durable yet.
   if (unused.empty() || !engine_->apply(WriteBatch(), Durability::kGroup).ok()) {
     return unused.empty();
   }

@@ -1,16 +1,14 @@
-// Large values in files of their own: nobody else's write waits for them, and an engine neither
-// logs, sorts nor compacts them.
+// Stores each large value in a separate file, so that it does not delay other writes and the engine
+// does not have to log, sort or compact it.
 #pragma once
 
 #include "plugins/api/registry.h"
 
 namespace kindred::plugins::large {
 
-// The engine's own settings, and beside them
-//   file-value-bytes [1048576]: from that length on a value gets a file.
-// Files lie in `large-values` in the engine's directory; the engine has references to them.
-// Capabilities stay. For engines that are persistent and can sync, and that several threads may
-// use.
+// Wraps an engine and adds the setting file-value-bytes [1048576]. Values of at least that size are
+// stored in the `large-values` subdirectory, and the engine stores references to them.
+// The engine must be persistent, thread-safe and able to sync. Its capabilities are unchanged.
 EngineFactory with_large_values(EngineFactory factory);
 
 }  // namespace kindred::plugins::large

@@ -1,4 +1,4 @@
-#define XXH_INLINE_ALL  // only its header is needed
+#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/large/value_files.h"
 
 #include <fcntl.h>
@@ -20,22 +20,22 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A file begins with its mark (4), the length of the key (4) and a checksum of the key (8); then
-// come key and value.
+// A file contains a magic number (4 bytes), the key length (4), the key checksum (8), the key and
+// the value.
 constexpr std::string_view kFileMark = "KLV1";
 constexpr std::size_t kHeadBytes = 16;
 constexpr std::string_view kSuffix = ".value";
 constexpr char kUnfinished[] = "/unfinished";
-// What is written at once, and so what a sync of another file may wait for.
+// The chunk size for disk writes, which bounds how long a sync of another file is delayed.
 constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
-// What is copied at once: the kernel may keep the core meanwhile.
+// The maximum size of one write() call, during which the kernel may not yield the CPU.
 constexpr std::size_t kCopiedBytes = std::size_t{32} << 10;
-// What takes less is over before anybody wonders.
+// Values below this size are handled quickly enough that progress is not reported.
 constexpr std::size_t kUntoldBytes = std::size_t{4} << 20;
 
 using Wrote = std::function<void(std::size_t piece_bytes)>;
 
-// A reference is this mark, the file's number (8) and the value's length (8).
+// A reference consists of this magic number, the file number (8 bytes) and the value length (8).
 constexpr std::string_view kReferenceMark("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
 constexpr std::size_t kReferenceBytes = 24;
 
@@ -77,7 +77,7 @@ class File {
   const int file_;
 };
 
-// These return 0, or the system's number of what went wrong.
+// The following functions return 0 on success or an errno value.
 
 int write_all(const File& file, std::string_view bytes) {
   while (!bytes.empty()) {
@@ -90,15 +90,16 @@ int write_all(const File& file, std::string_view bytes) {
   return 0;
 }
 
-// Each piece is with the device before the next one is written. What gathers in memory would be
-// written by whoever syncs next: file systems commit together what all have written.
+// Flushes each chunk to disk before writing the next. Otherwise dirty pages would accumulate and
+// delay the next sync of any file on the same file system.
 int write_steadily(const File& file, std::string_view bytes, off_t at, const Wrote& wrote) {
   while (!bytes.empty()) {
     const std::string_view piece = bytes.substr(0, kPieceBytes);
     if (const int error = write_all(file, piece); error != 0) {
       return error;
     }
-    // Not every file system can; what came of it, the sync at the end tells.
+    // Ignore errors: some file systems do not support this call, and the final sync reports real
+    // failures.
     static_cast<void>(::sync_file_range(
         file.get(), at, static_cast<off_t>(piece.size()),
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
@@ -136,7 +137,7 @@ Status make_directory(const std::string& dir) {
   return error == 0 ? Status() : error_of("sync", parent, error);
 }
 
-// `to` is the file from `at` on; its first `done` bytes were read before.
+// Fills `to` from file offset `at`, skipping the first `done` bytes, which have already been read.
 Status read_all(const File& file, const std::string& path, std::string* to, off_t at,
                 std::size_t done = 0) {
   while (done < to->size()) {
@@ -162,7 +163,7 @@ std::uint64_t size_of(const File& file) {
   return ::fstat(file.get(), &found) == 0 ? static_cast<std::uint64_t>(found.st_size) : 0;
 }
 
-// 0: another file's name.
+// Returns the file number in `name`, or 0 if it is not the name of a value file.
 std::uint64_t number_in(std::string_view name) {
   if (!name.ends_with(kSuffix)) {
     return 0;
@@ -173,7 +174,7 @@ std::uint64_t number_in(std::string_view name) {
   return error == std::errc() && end == name.data() + name.size() ? number : 0;
 }
 
-// Hard links are what a checkpoint costs nothing by; another device gets a copy.
+// Hard-links the file, or copies it if the destination is on another device.
 int link_file(const std::string& from, const std::string& to) {
   std::error_code failure;
   fs::create_hard_link(from, to, failure);
@@ -260,7 +261,7 @@ Status ValueFiles::read(const Reference& reference, std::string_view key,
   if (!file.is_open()) {
     return open_status(path);
   }
-  // The value is the file's end.
+  // The value occupies the end of the file.
   const std::uint64_t size = size_of(file);
   if (size < kHeadBytes + reference.bytes) {
     return damaged(path);

@@ -12,12 +12,13 @@
 
 namespace kindred::plugins::large {
 
-// What an engine keeps in place of a value that lies in a file.
+// The reference that an engine stores in place of a file-backed value.
 struct Reference {
-  std::uint64_t file = 0;   // its number
-  std::uint64_t bytes = 0;  // of the value
+  std::uint64_t file = 0;  // The file number.
+  std::uint64_t bytes = 0;  // The size of the value.
 
-  // Whether `value` reads as one. A value of the host's that does has to lie in a file itself.
+  // Returns true if `value` has the format of a reference. An ordinary value that happens to match
+  // must itself be stored in a file.
   static bool is_one(std::string_view value);
   static Reference decode(std::string_view value);
   std::string encode() const;
@@ -25,11 +26,9 @@ struct Reference {
   bool operator==(const Reference&) const = default;
 };
 
-// The files of one directory, each written once. Their numbers, from 1, are the caller's to give
-// out. write() is for one thread at a time, the rest for any.
-//
-// Values have no checksum here: hosts' records do, and a damaged one is to cost no more than
-// itself.
+// A directory of write-once value files. The caller assigns file numbers, starting at 1. Calls to
+// write() must be serialized, and the other methods are thread-safe.
+// Values are not checksummed here, because the server's records carry their own checksums.
 class ValueFiles {
  public:
   // `on_progress`: see OpenOptions.
@@ -37,22 +36,23 @@ class ValueFiles {
   explicit ValueFiles(std::string dir, OnProgress on_progress = {})
       : dir_(std::move(dir)), on_progress_(std::move(on_progress)) {}
 
-  // Frees the space of what a crash left half written; a device that takes no writes keeps it.
+  // Deletes a partial file left by a crash. Errors are ignored.
   void remove_unfinished() const;
-  // The numbers of those that are there, in order; none where there is no such directory yet.
+  // Lists the file numbers in ascending order. A missing directory is treated as empty.
   Status list(std::vector<std::uint64_t>* files) const;
 
-  // Durable when it returns, by way of small pieces, so that somebody else's sync never waits for
-  // more than one. Where it fails nothing is left.
+  // Writes and syncs a file, leaving nothing behind on failure. It writes in small chunks, so that
+  // a sync of another file waits for at most one chunk.
   Status write(std::uint64_t file, std::string_view key, std::string_view value) const;
-  // kNotFound where there is no such file, kCorruption where it has lost its end.
+  // Reads a value. Returns kNotFound if the file is missing, or kCorruption if it is truncated.
   Status read(const Reference& reference, std::string_view key, std::string* value) const;
-  // Whose value it holds, and how long that is.
+  // Reads the key stored in a file and the size of its value.
   Status read_key(std::uint64_t file, std::string* key, std::uint64_t* value_bytes) const;
-  // One that is not there is no error.
+  // Deletes a file. A missing file is not an error.
   Status remove(std::uint64_t file) const;
 
-  // The same files once more in `dir`, which is made for them. Durably; no remove() meanwhile.
+  // Creates `dir` and durably hard-links or copies all files into it. Must not run concurrently
+  // with remove().
   Status link_to(const std::string& dir) const;
 
  private:

@@ -13,7 +13,7 @@ namespace kindred::plugins::lmdb {
 namespace {
 
 constexpr mdb_mode_t kFileMode = 0644;
-// One a reading thread; they cost 64 bytes each.
+// Each reading thread needs one reader slot of 64 bytes.
 constexpr unsigned kReadersMax = 1024;
 constexpr std::string_view kTurnKey = "turn";
 
@@ -27,8 +27,8 @@ StatusCode code_of(int error) {
     case EDQUOT:
     case EFBIG:
     case MDB_MAP_FULL:
-    case MDB_TXN_FULL:     // a batch over what a transaction can hold
-    case MDB_BAD_VALSIZE:  // a bucket over 4 GiB
+    case MDB_TXN_FULL:  // The batch is too large for one transaction.
+    case MDB_BAD_VALSIZE:  // A bucket of long keys exceeds 4 GiB.
       return StatusCode::kNoSpace;
     case EROFS:
       return StatusCode::kReadOnly;
@@ -85,8 +85,8 @@ Environment::~Environment() {
   }
 }
 
-// LMDB lets processes share an environment, but breaks when one process opens it twice; and two
-// nodes must never write the same copies.
+// Locks the directory exclusively. Two nodes must never share their data, and LMDB breaks if one
+// process opens an environment twice.
 Status Environment::lock_directory() {
   const std::string path = dir_ + "/LOCK";
   lock_fd_ = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kFileMode);
@@ -94,7 +94,7 @@ Status Environment::lock_directory() {
     return status_of(errno, path);
   }
   if (::flock(lock_fd_, LOCK_EX | LOCK_NB) != 0) {
-    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is held by another opener")
+    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is locked by another node")
                                 : status_of(errno, path);
   }
   return Status();
@@ -125,7 +125,7 @@ Status Environment::open_map() {
   if (error != MDB_SUCCESS) {
     return status_of(error, dir_);
   }
-  map_bytes_ = info.me_mapsize;  // what is there may need more than was asked for
+  map_bytes_ = info.me_mapsize;  // An existing file may need a larger map than requested.
   return write([this](MDB_txn* txn) {
     const int opened = ::mdb_dbi_open(txn, "records", MDB_CREATE, &records_);
     return opened == MDB_SUCCESS ? ::mdb_dbi_open(txn, "turns", MDB_CREATE, &turns_) : opened;
@@ -160,8 +160,8 @@ Status Environment::write(const std::function<int(MDB_txn*)>& body) {
   }
 }
 
-// What a transaction frees, the next but one may use. A full file would wait for ever for that next
-// one, since one that fails doesn't count: this is it.
+// Makes a dummy write. LMDB reuses freed pages only after one more transaction has committed, which
+// would never happen if all real writes failed on a full file.
 int Environment::turn(MDB_txn* txn) const {
   std::string bytes = std::to_string(commits_);
   MDB_val key = {kTurnKey.size(), const_cast<char*>(kTurnKey.data())};
@@ -192,7 +192,7 @@ int Environment::attempt(const std::function<int(MDB_txn*)>& body) {
 Status Environment::grow() {
   const std::unique_lock closed(gate_);
   if (map_bytes_ >= settings_.map_bytes_max) {
-    return Status(StatusCode::kNoSpace, "lmdb: " + dir_ + " is as large as file-bytes-max allows");
+    return Status(StatusCode::kNoSpace, "lmdb: " + dir_ + " has reached file-bytes-max");
   }
   const std::uint64_t wanted = std::min(map_bytes_ * 2, settings_.map_bytes_max);
   const int error = ::mdb_env_set_mapsize(env_, wanted);

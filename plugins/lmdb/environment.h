@@ -1,4 +1,4 @@
-// An LMDB environment that grows as it fills and belongs to one opener.
+// An exclusively locked LMDB environment whose memory map grows on demand.
 #pragma once
 
 #include <lmdb.h>
@@ -15,11 +15,11 @@
 
 namespace kindred::plugins::lmdb {
 
-// An error of LMDB's in the words of an engine; `where` is for the message.
+// Converts an LMDB error to a Status. `where` is the path to include in the message.
 Status status_of(int error, const std::string& where);
 
-// What transactions pass together, and closes for the moment in which the map grows. A shared mutex
-// alone lets an endless row of readers keep the one that closes it waiting.
+// A reader-writer lock that transactions hold shared and a map resize holds exclusively. The
+// turnstile prevents a steady stream of readers from starving the resize.
 class Gate {
  public:
   void lock_shared() {
@@ -42,8 +42,8 @@ class Gate {
 };
 
 struct EnvironmentSettings {
-  std::uint64_t map_bytes = 0;      // to begin with
-  std::uint64_t map_bytes_max = 0;  // the most that the file may take
+  std::uint64_t map_bytes = 0;  // The initial size of the memory map.
+  std::uint64_t map_bytes_max = 0;  // The maximum file size.
   bool sync_commits = true;         // see lmdb_engine.h
 };
 
@@ -57,27 +57,27 @@ struct EnvironmentFigures {
   std::uint64_t readers = 0;
 };
 
-// Any thread, the destructor excepted. A thread that is in one of read() and write() must not ask
-// for another of them.
+// All methods except the destructor are thread-safe. Calls to read() and write() must not be
+// nested.
 class Environment {
  public:
-  // Fills in nothing unless ok. `dir` exists.
+  // Opens the environment in the existing directory `dir`. Sets `opened` only on success.
   static Status open(const std::string& dir, const EnvironmentSettings& settings,
                      std::unique_ptr<Environment>* opened);
   ~Environment();
   Environment(const Environment&) = delete;
   Environment& operator=(const Environment&) = delete;
 
-  // Runs `body` in a read-only transaction; what it returns is the result, MDB_NOTFOUND as
-  // kNotFound.
+  // Runs `body` in a read-only transaction and converts its result to a Status. MDB_NOTFOUND
+  // becomes kNotFound.
   Status read(const std::function<int(MDB_txn*)>& body);
-  // Runs `body` in a transaction and commits it where that returns MDB_SUCCESS, or none of it.
-  // `body` may run several times, each time as if for the first.
+  // Runs `body` in a write transaction, which commits only if `body` returns MDB_SUCCESS. If the
+  // map is full, the transaction is aborted and `body` runs again.
   Status write(const std::function<int(MDB_txn*)>& body);
-  // All that was written before is on the device. Threads that wait at the same time share it.
+  // Makes all earlier writes durable. Concurrent callers share one sync.
   Status sync();
-  // A consistent, compact and synced copy; `dir` is there and empty. The map doesn't grow
-  // meanwhile.
+  // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
+  // grow during the copy.
   Status copy(const std::string& dir);
   Status figures(EnvironmentFigures* figures);
 
@@ -102,7 +102,7 @@ class Environment {
   MDB_dbi turns_ = 0;
   Gate gate_;
   std::mutex write_mutex_;
-  std::uint64_t map_bytes_ = 0;  // written under both, gate closed
+  std::uint64_t map_bytes_ = 0;  // Changed only while write_mutex_ and gate_ are held exclusively.
 
   std::mutex commits_mutex_;
   std::uint64_t commits_ = 0;  // changes under both write_mutex_ and commits_mutex_

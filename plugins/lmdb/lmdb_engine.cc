@@ -22,10 +22,11 @@ namespace {
 
 constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
 constexpr std::uint64_t kTiB = std::uint64_t{1} << 40;
-// Of a map's size: whole pages on any machine.
+// Map sizes are rounded up to this value, which is a multiple of every common page size.
 constexpr std::uint64_t kMapGrainBytes = 64 * 1024;
 
-// A scan reads this much in one transaction, so that none keeps old pages from being used again.
+// These limits keep each transaction of a scan short, because an open transaction prevents page
+// reuse.
 constexpr std::size_t kPageEntriesMax = 512;
 constexpr std::size_t kPageBytesMax = kMiB;
 constexpr int kErasedAtOnceMax = 4096;
@@ -97,7 +98,7 @@ int change_bucket(MDB_txn* txn, MDB_dbi records, const Place& place,
   } else {
     bucket.insert(record, {place.tail(), operation.value});
   }
-  // A copy of its own: what mdb_get lent goes with the next change.
+  // Encode into a new buffer, because the next write invalidates the memory returned by mdb_get.
   return bucket.empty() ? drop(txn, records, place.stored_key())
                         : store(txn, records, place.stored_key(), encode_bucket(bucket));
 }
@@ -128,7 +129,7 @@ class Page {
     pieces_.push_back({head.size() + tail.size(), value.size()});
   }
 
-  // False when the visitor has seen enough.
+  // Visits the records in order. Returns false if the visitor stopped the scan.
   bool visit(ScanVisitor visitor) const {
     std::string_view rest = bytes_;
     for (const Piece& piece : pieces_) {
@@ -159,7 +160,7 @@ class Page {
   std::vector<Piece> pieces_;
 };
 
-// What a page reads: from <= key < end, `from` itself left out once it has been read.
+// The key range from <= key < end. If `after_from` is set, `from` itself is excluded.
 struct Range {
   std::string_view from;
   std::string_view end;
@@ -169,7 +170,8 @@ struct Range {
   bool ends_before(std::string_view key) const { return !end.empty() && key >= end; }
 };
 
-// Adds what of a bucket is in the range. False when the page is full or the range's end reached.
+// Adds the bucket's records within `range` to the page. Returns false if the page is full or the
+// range has ended.
 bool read_bucket(const Range& range, std::string_view head, const std::vector<LongRecord>& bucket,
                  Page* page) {
   std::string key(head);
@@ -265,7 +267,8 @@ class LmdbEngine : public Engine {
       return status;
     }
     status = environment_->sync();
-    // Applied, and perhaps durable: never to be taken for a batch that isn't there.
+    // The batch is already applied, so a failed sync must return kIoError, which means "outcome
+    // unknown".
     return status.ok() ? status : Status(StatusCode::kIoError, status.message);
   }
 
@@ -290,7 +293,7 @@ class LmdbEngine : public Engine {
     if (begin.empty() && end.empty()) {
       return environment_->write([this](MDB_txn* txn) { return ::mdb_drop(txn, records_, 0); });
     }
-    // Piece by piece: one transaction that frees a large partition would hold all its pages.
+    // Erase in several transactions, because a single one would hold every page of a large range.
     bool more = true;
     while (more) {
       Status status = environment_->write([&](MDB_txn* txn) {
@@ -343,7 +346,8 @@ class LmdbEngine : public Engine {
   }
 
  private:
-  // Removes up to kErasedAtOnceMax of LMDB's records. The ends of the range may cut a bucket.
+  // Removes about kErasedAtOnceMax keys. Keys are deleted individually because the range may cover
+  // only part of a bucket.
   int erase_some(MDB_txn* txn, const Range& range, bool* more) const {
     Page page;
     *more = false;

@@ -1,25 +1,25 @@
-// One LMDB environment a node: a B+tree in one file, read through a memory map.
+// The LMDB storage engine. Each node has one B+tree in a memory-mapped file.
 #pragma once
 
 #include "plugins/api/registry.h"
 
 namespace kindred::plugins::lmdb {
 
-// Any thread. A batch is one transaction. LMDB has no log: a commit that didn't sync the pages
-// below its root could leave a file that a crash of the machine makes unreadable as a whole, what
-// was synced before included. So every commit syncs its pages, kNone and kAsync too, and kGroup
-// syncs the root as well, once for all that wait. A batch gives all of it to one such pair.
+// The engine is thread-safe, and each batch is one transaction. LMDB has no log, so a power loss
+// after an unsynced commit could corrupt the entire file. Every commit therefore syncs its data
+// pages, even with kNone or kAsync. kGroup also syncs the root page, once for all waiting writers.
+//
 // Settings:
-//   map-bytes [1 GiB]          address space at first; doubles when full, while no transaction runs
-//   file-bytes-max [16 TiB]    the most that the file may take; more is kNoSpace
-//   sync-commits [yes]         no: kNone and kAsync don't sync. Many times faster, and a crash of
-//                              the machine (not of the process) may cost the whole directory
+// - map-bytes [1 GiB]: the initial size of the memory map, which doubles when full.
+// - file-bytes-max [16 TiB]: the maximum file size. Writes beyond it return kNoSpace.
+// - sync-commits [yes]: with "no", kNone and kAsync do not sync. This is much faster, but a machine
+// crash may destroy the database.
 inline constexpr Capabilities kCapabilities = {
     .persistent = true, .can_sync = true, .checkpoint = true};
 
 OpenedEngine open_lmdb_engine(const OpenOptions& options);
 
-// For Registry::register_engine("lmdb", ...).
+// Returns the factory that is registered as "lmdb".
 EngineFactory lmdb_engine_factory();
 
 }  // namespace kindred::plugins::lmdb

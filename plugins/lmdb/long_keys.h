@@ -1,12 +1,11 @@
-// LMDB takes keys of up to 511 bytes. Longer ones share a record, their bucket, whose key is what
-// they begin with: order stays that of the whole keys, and no key's length is refused.
+// Works around LMDB's key limit of 511 bytes while preserving key order.
 //
-//   key of up to 510 bytes   stored as it is
-//   a longer one             head (510 bytes) and a zero byte -> bucket
+// Keys of up to 510 bytes are stored unchanged. A longer key is split into a 510-byte head and a
+// tail. All keys with the same head share one LMDB record, called a bucket, whose key is the head
+// followed by a zero byte. The bucket therefore sorts directly after the head itself.
 //
-// The bucket's key is above the head alone and below every other key that is above the head. Inside
-// it the records are sorted by the rest of their keys, their tails:
-//   { tail size (u32), value size (u32), tail, value } ..., little endian
+// A bucket holds entries sorted by tail. Each is encoded as tail size (u32), value size (u32), tail
+// and value, with little-endian sizes.
 #pragma once
 
 #include <cstddef>
@@ -23,7 +22,7 @@ class Place {
  public:
   explicit Place(std::string_view key);
 
-  // What LMDB gets as the key; valid as long as this.
+  // Returns the key to pass to LMDB. The view is valid for the lifetime of this object.
   std::string_view stored_key() const { return in_bucket_ ? bucket_key_ : key_; }
   bool in_bucket() const { return in_bucket_; }
   // Empty unless in_bucket().
@@ -36,7 +35,7 @@ class Place {
   bool in_bucket_;
 };
 
-// Whether a key that LMDB holds is a bucket's.
+// Returns true if `stored_key` identifies a bucket of long keys.
 inline bool is_bucket(std::string_view stored_key) {
   return stored_key.size() > kHeadBytes;
 }
@@ -46,11 +45,11 @@ struct LongRecord {
   std::string_view value;
 };
 
-// A bucket's records, in order; views into `bytes`. False where they are no bucket.
+// Decodes a bucket into sorted views of `bytes`. Returns false if it is malformed.
 [[nodiscard]] bool decode_bucket(std::string_view bytes, std::vector<LongRecord>* records);
 std::string encode_bucket(const std::vector<LongRecord>& records);
 
-// The record with this tail, or where it belongs.
+// Returns the record with this tail, or the position at which to insert it.
 std::vector<LongRecord>::iterator find_tail(std::vector<LongRecord>& records,
                                             std::string_view tail);
 

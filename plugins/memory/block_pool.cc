@@ -51,11 +51,12 @@ void BlockPool::give_back(char* block) {
   if (++page->free_blocks == 1) {
     link(page);
   }
-  // The only one with room stays, or a key that comes and goes would cost a system call each time.
+  // Keep the last page with free blocks. Otherwise repeatedly adding and deleting one key would
+  // cost a system call each time.
   const bool is_alone = page->previous == nullptr && page->next == nullptr;
   if (page->free_blocks == blocks_of_page(page->block_bytes) && !is_alone) {
     unlink(page);
-    // Where the system refuses, the page keeps its memory until it is used again.
+    // If madvise fails, the page simply stays resident.
     static_cast<void>(::madvise(start, kPageBytes, MADV_DONTNEED));
     spare_pages_.push_back(start);
     --pages_in_use_;
@@ -81,7 +82,7 @@ std::uint32_t BlockPool::blocks_of_page(std::size_t block_bytes) {
   return page;
 }
 
-// One page more is mapped than is used, so that the others can begin at multiples of their size.
+// Maps a new region, with one extra page to allow for alignment.
 bool BlockPool::add_region() {
   try {
     regions_.reserve(std::bit_ceil(regions_.size() + 1));

@@ -1,5 +1,5 @@
-// Memory for small records. The general allocator takes some 200 instructions for a new block, and
-// adds up to 23 bytes to it; here it is 20 instructions and up to 7 bytes.
+// A slab allocator for small records. An allocation takes about 20 instructions and wastes up to 7
+// bytes, compared with about 200 instructions and 23 bytes for malloc.
 #pragma once
 
 #include <array>
@@ -9,14 +9,14 @@
 
 namespace kindred::plugins::memory {
 
-// Blocks of one size lie together in a page. A page whose blocks are all free goes back to the
-// system, and may serve another size next. All blocks end with the pool. One thread at a time.
+// Each page holds blocks of one size. An empty page is returned to the operating system and can be
+// reused for another size. Destroying the pool frees all blocks. Not thread-safe.
 class BlockPool {
  public:
   static constexpr std::size_t kBlockBytesMax = 512;
   static constexpr std::size_t kPageBytes = std::size_t{64} << 10;
 
-  // The size of the block that holds so many bytes.
+  // Rounds `bytes` up to a block size.
   static constexpr std::size_t block_bytes(std::size_t bytes) {
     return (bytes + kGrain - 1) / kGrain * kGrain;
   }
@@ -26,23 +26,24 @@ class BlockPool {
   BlockPool& operator=(const BlockPool&) = delete;
   ~BlockPool();
 
-  // `bytes`: 1 to kBlockBytesMax. Null when memory is out.
+  // Allocates 1 to kBlockBytesMax bytes. Returns null if out of memory.
   char* take(std::size_t bytes);
   void give_back(char* block);
 
-  // Of the pages in use.
+  // Returns the total size of the pages in use.
   std::size_t memory_bytes() const { return pages_in_use_ * kPageBytes; }
 
  private:
-  static constexpr std::size_t kGrain = 8;  // a free block holds the address of the next one
+  /// A free block must be able to hold a free-list pointer.
+  static constexpr std::size_t kGrain = 8;
   static constexpr std::size_t kRegionPages = 64;
 
-  // Stands at the start of its page, whose address is a multiple of its size.
+  // The header at the start of each page. Pages are aligned to their size.
   struct Page {
-    Page* previous = nullptr;  // among those of its size that have room
+    Page* previous = nullptr;  // Links the pages of this block size that have free blocks.
     Page* next = nullptr;
-    char* freed = nullptr;      // the block given back last
-    char* untouched = nullptr;  // from here on no block was ever taken
+    char* freed = nullptr;  // The head of the free list.
+    char* untouched = nullptr;  // The first block that has never been allocated.
     std::uint32_t block_bytes = 0;
     std::uint32_t free_blocks = 0;
   };
@@ -53,9 +54,11 @@ class BlockPool {
   void link(Page* page);
   void unlink(Page* page);
 
-  std::array<Page*, kBlockBytesMax / kGrain + 1> with_room_{};  // by block_bytes / kGrain
-  std::vector<char*> regions_;                                  // as they were mapped
-  std::vector<char*> spare_pages_;                              // has room for all pages
+  /// The lists of pages with free blocks, indexed by block_bytes / kGrain.
+  std::array<Page*, kBlockBytesMax / kGrain + 1> with_room_{};
+  std::vector<char*> regions_;  // The addresses returned by mmap.
+  /// Unused pages. Capacity is reserved for all pages, so freeing never allocates.
+  std::vector<char*> spare_pages_;
   std::size_t pages_in_use_ = 0;
 };
 

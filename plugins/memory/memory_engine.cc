@@ -19,10 +19,10 @@
 namespace kindred::plugins::memory {
 namespace {
 
-// With many more, the first loaded lines would be gone before their turn comes.
+// Prefetching many more keys than this would evict the first cache lines before they are used.
 constexpr std::size_t kPrefetchAhead = 16;
 constexpr std::uint64_t kOverheadBytesPerRecord = 40;
-// From here on the host is asked to keep a value.
+// Values of at least this size share the server's buffer, if possible, instead of being copied.
 constexpr std::size_t kKeptBytesMin = std::size_t{1} << 20;
 
 class MemoryEngine : public Engine {
@@ -152,7 +152,7 @@ class MemoryEngine : public Engine {
     index_.prefetch({keys.data(), count});
   }
 
-  // False when memory is out; the key keeps its old value then.
+  // Returns false if out of memory, in which case the key keeps its old value.
   [[gnu::flatten]] bool put_record(std::string_view key, std::string_view value) {
     const OrderedIndex::Position position = index_.lower_bound(key);
     if (position.found) {

@@ -5,15 +5,15 @@
 
 namespace kindred::plugins::memory {
 
-// Never waits, and belongs to one thread at a time: the host opens one instance a worker.
-// Settings: `memory-bytes-max` [0: no bound] refuses batches with puts (kNoSpace) that would take
-// an instance's memory beyond it.
+// The engine never blocks and is not thread-safe, so the server opens one instance per worker. The
+// setting `memory-bytes-max` limits the memory of each instance, and puts beyond it return
+// kNoSpace. The default of 0 means no limit.
 inline constexpr Capabilities kCapabilities = {
     .try_get = true, .nonblocking = true, .thread_bound = true};
 
 OpenedEngine open_memory_engine(const OpenOptions& options);
 
-// For Registry::register_engine("memory", ...).
+// Returns the factory that is registered as "memory".
 EngineFactory memory_engine_factory();
 
 }  // namespace kindred::plugins::memory

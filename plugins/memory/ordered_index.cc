@@ -11,12 +11,13 @@ namespace kindred::plugins::memory {
 namespace {
 
 constexpr std::ptrdiff_t kCacheLineBytes = 64;
-// Twice two and a half standard deviations of the guess among 500 chunks and 90 entries.
+// The search windows cover 2.5 standard deviations on each side of the interpolated position, for
+// 500 chunks and for 90 entries.
 constexpr std::size_t kFirstsWindow = 16;
 constexpr std::size_t kEntriesWindow = 24;
-constexpr std::size_t kAtOnce = 16;  // keys that are brought near together
+constexpr std::size_t kAtOnce = 16;  // The number of keys that are prefetched together.
 
-// Shorter keys are filled up with zeros.
+// Returns the first eight bytes of the key as a big-endian number, padded with zeros.
 std::uint64_t prefix_of(std::string_view key) {
   static_assert(std::endian::native == std::endian::little);
   std::uint64_t bytes = 0;
@@ -28,7 +29,8 @@ std::uint64_t prefix_of(std::string_view key) {
   return __builtin_bswap64(bytes);
 }
 
-// Who reads a record checks all of it, and one with a value of 100 bytes lies in up to four lines.
+// Prefetches four cache lines, which cover a record with a 100-byte value. Readers checksum the
+// entire record.
 void prefetch_record(const char* record) {
   for (std::ptrdiff_t line = 0; line < 4; ++line) {
     __builtin_prefetch(record + line * kCacheLineBytes);
@@ -51,7 +53,7 @@ std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t hi
   return std::min(guess, count - 1);
 }
 
-// The first index whose number is not below `value`, by doubling strides outwards from `guess`.
+// Returns the first index whose number is >= `value`, using an exponential search from `guess`.
 template <typename NumberAt>
 [[gnu::noinline]] std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value,
                                      NumberAt number_at) {
@@ -87,8 +89,8 @@ template <typename NumberAt>
   return low;
 }
 
-// The same for numbers that are in the CPU's caches: halves a window around the guess, which is
-// right nearly always, by conditional moves.
+// Like gallop(), but for numbers that are in the CPU cache. It uses a branchless binary search in a
+// window around the guess, which nearly always contains the result.
 template <std::size_t kWindow, typename NumberAt>
 std::size_t halve_near(std::size_t guess, std::size_t count, std::uint64_t value,
                        NumberAt number_at) {
@@ -109,8 +111,8 @@ std::size_t halve_near(std::size_t guess, std::size_t count, std::uint64_t value
   return low + (number_at(low) < value ? 1 : 0);
 }
 
-// How many are smaller of the numbers from `start` on, kStride apart. Without a loop: a comparison
-// and an addition each.
+// Counts the numbers below `value` at positions `start`, `start` + kStride and so on. The loop is
+// unrolled at compile time.
 template <std::size_t kStride, typename NumberAt, std::size_t... kOffsets>
 std::size_t count_below(std::size_t start, std::uint64_t value, NumberAt number_at,
                         std::index_sequence<kOffsets...>) {
@@ -131,7 +133,8 @@ std::size_t lower_bound_near(std::size_t guess, std::size_t count, std::uint64_t
     return below;
   }
   const std::size_t start = std::min(guess - std::min(guess, kWindow / 2), count - kWindow);
-  constexpr std::size_t kRun = 4;  // first whole runs, by their last numbers; then within one
+  // First find the right run of four by its last number, then search within that run.
+  constexpr std::size_t kRun = 4;
   static_assert(kWindow % kRun == 0);
   std::size_t below = kRun * count_below<kRun>(start + kRun - 1, value, number_at,
                                                std::make_index_sequence<kWindow / kRun - 1>());
@@ -144,7 +147,7 @@ std::size_t lower_bound_near(std::size_t guess, std::size_t count, std::uint64_t
   return gallop(guess, count, value, number_at);
 }
 
-// The last of the sorted first numbers that is not above `prefix`, or 0.
+// Returns the index of the last element of `firsts` that is <= `prefix`, or 0 if there is none.
 std::size_t last_not_above(const boost::container::vector<std::uint64_t>& firsts,
                            std::uint64_t prefix) {
   const std::size_t count = firsts.size();
@@ -160,7 +163,8 @@ std::size_t last_not_above(const boost::container::vector<std::uint64_t>& firsts
          1;
 }
 
-// `candidate` is the last whose number is not above; where numbers are equal, keys decide.
+// Refines `candidate`, the result of last_not_above(), by comparing full keys when prefixes are
+// equal.
 template <typename KeyAt>
 std::size_t settle_by_key(std::size_t candidate,
                           const boost::container::vector<std::uint64_t>& firsts,
@@ -210,7 +214,7 @@ std::size_t OrderedIndex::chunk_of(std::size_t group, std::uint64_t prefix,
                        [&in](std::size_t i) { return first_key(in.chunks[i]); });
 }
 
-// Neighbouring chunks bound the guess, so that it costs no look at the entries.
+// Interpolates between the first prefixes of this chunk and the next, to avoid loading the entries.
 std::size_t OrderedIndex::guess_entry(std::size_t group, std::size_t chunk,
                                       std::uint64_t prefix) const {
   const Group& in = groups_[group];
@@ -226,7 +230,7 @@ std::size_t OrderedIndex::guess_entry(std::size_t group, std::size_t chunk,
   return interpolate(prefix, in.firsts[chunk], next, entries.size());
 }
 
-// The hint holds where the entries around it say so, also of a key that is not there.
+// Uses the cached position if the neighbouring entries confirm it. This also works for absent keys.
 OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
   const std::uint64_t prefix = prefix_of(key);
   const Hint& hint = hint_slot(prefix);
@@ -283,7 +287,8 @@ OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
   return position;
 }
 
-// Keeps where a prefix is, unless a chunk begins with it: then its keys may lie in two chunks.
+// Caches the position of a prefix, unless a chunk starts with it, in which case its keys may span
+// two chunks.
 void OrderedIndex::remember(std::uint64_t prefix, const Position& position) const {
   const Group& in = groups_[position.group];
   const bool shared =
@@ -309,7 +314,7 @@ void OrderedIndex::prefetch(std::span<const std::string_view> keys) const {
   }
 }
 
-// In two passes, because a record's address is known only once its entry is loaded.
+// Prefetches in two passes, because a record's address is known only once its entry is loaded.
 [[gnu::flatten]] void OrderedIndex::prefetch_few(std::span<const std::string_view> keys) const {
   struct Search {
     Position position;
@@ -388,8 +393,8 @@ Record OrderedIndex::replace(Position position, Record record) {
   return std::exchange(entry.record, record);
 }
 
-// Splits a full chunk in halves; at the end of the order it leaves the full one and begins anew,
-// so that ascending inserts fill their chunks.
+// Splits a full chunk in half. An insert at the very end of the index starts an almost empty chunk
+// instead, so that ascending inserts leave full chunks.
 [[gnu::noinline]] OrderedIndex::Position OrderedIndex::split(Position position) {
   if (groups_[position.group].chunks.size() == kGroupChunksMax) {
     split_group(position.group);
@@ -489,8 +494,8 @@ OrderedIndex::Erased OrderedIndex::erase_in_chunk(Position position, std::string
   return erased;
 }
 
-// Keeps first prefixes true, removes what is empty, joins what is small. Needs no new memory to
-// succeed: a join that would is left out.
+// Updates the first prefixes, removes an empty chunk and merges small chunks. It cannot fail,
+// because a merge is skipped if its allocation fails.
 void OrderedIndex::settle_after_erase(std::size_t group, std::size_t chunk) {
   Group& in = groups_[group];
   if (in.chunks[chunk].empty()) {

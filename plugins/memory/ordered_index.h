@@ -1,16 +1,16 @@
-// The memory engine's order: records sorted by key, found almost as fast as in a hash table.
+// The memory engine's sorted index. Lookups are almost as fast as in a hash table.
 //
-//   root     first prefixes:  | p | p | p |                one u64 a group
+//   root     first prefixes:  | p | p | p |                one u64 per group
 //            groups:          | G | G | G |
 //   group    first prefixes:  | p | p | ... |              up to 512 chunks
 //            chunks:          | C | C | ... |
 //   chunk    entries:         | p record | p record | ... |  up to 128
 //
-// A prefix is a key's first eight bytes as a big-endian number, so numbers compare as keys do, and
-// most comparisons touch no record. Stored keys begin with uniform hash bits; the place of a prefix
-// is therefore guessed by interpolation and corrected by a galloping search: root and groups stay
-// in the CPU's caches, and a lookup misses about twice, on the entry and on the record. Keys of any
-// other distribution cost binary searches, and equal prefixes comparisons of records.
+// A prefix is a key's first eight bytes as a big-endian number, so most comparisons need not read
+// the record. Stored keys start with uniform hash bits, so a position is estimated by interpolation
+// and corrected by an exponential search. The root and groups stay in the CPU cache, and a lookup
+// takes about two cache misses: one for the entry and one for the record. Other key distributions
+// fall back to binary search, and equal prefixes to comparing full keys.
 #pragma once
 
 #include <array>
@@ -25,16 +25,16 @@
 
 namespace kindred::plugins::memory {
 
-// Owns its records. One thread at a time. Allocation failure throws std::bad_alloc before anything
-// is changed, except where said.
+// The index owns its records and is not thread-safe. Unless noted otherwise, an allocation failure
+// throws std::bad_alloc and changes nothing.
 class OrderedIndex {
  public:
-  // A place in the order; any insert or erase makes it invalid.
+  // A position in the index. Any insert or erase invalidates it.
   struct Position {
     std::size_t group = 0;
     std::size_t chunk = 0;
     std::size_t entry = 0;
-    bool found = false;  // the entry's key is the one asked for
+    bool found = false;  // True if the entry has exactly the requested key.
   };
 
   OrderedIndex();
@@ -42,51 +42,53 @@ class OrderedIndex {
   OrderedIndex& operator=(const OrderedIndex&) = delete;
   ~OrderedIndex();
 
-  // The first entry whose key is not below `key`, or the place where it would be inserted: that
-  // may be one past the chunk's last entry (see normalized).
+  // Returns the position of the first entry >= `key`. It may be one past the end of a chunk; see
+  // normalize().
   Position lower_bound(std::string_view key) const;
 
-  // Null when there is none.
+  // Returns the record for `key`, or null.
   Record find(std::string_view key) const;
 
   // Loads the cache lines that find will need for each of the keys, all at the same time.
   void prefetch(std::span<const std::string_view> keys) const;
 
-  // `position` came from lower_bound(key of record) without found. Takes the record over unless it
-  // throws.
+  // Inserts a new key at the position that lower_bound() returned for it. Takes ownership of the
+  // record unless it throws.
   void insert(Position position, Record record);
 
-  // `position` is at an entry; the old record is the caller's again.
+  // Replaces the record at `position` and returns the old one, which the caller must free.
   Record replace(Position position, Record record);
 
-  // `position` is at an entry; its record is the caller's again.
+  // Removes the entry at `position` and returns its record, which the caller must free.
   Record erase(Position position);
 
-  // Frees records from `position` on while their key is below `end` (empty: all that follow), but
-  // at most to the end of one chunk; *done tells that nothing is left. Never throws.
+  // erase_in_chunk() frees the records from `position` up to the key `end` (unbounded if empty),
+  // but stops at the end of the chunk. It sets `*done` when the range is exhausted, and never
+  // throws.
   struct Erased {
     std::size_t records = 0;
     std::size_t data_bytes = 0;
   };
   Erased erase_in_chunk(Position position, std::string_view end, bool* done);
 
-  // Moves a position past a chunk's end to the next chunk's first entry; false at the very end.
+  // Advances a position at the end of a chunk to the start of the next chunk. Returns false at the
+  // end of the index.
   bool normalize(Position* position) const;
 
   Record at(Position position) const {
     return groups_[position.group].chunks[position.chunk][position.entry].record;
   }
 
-  // Calls visit(record) in order from `begin`'s place on until it returns false.
+  // Calls visit(record) in key order, starting at `begin`, until it returns false.
   template <typename Visit>
   void walk(Position begin, Visit&& visit) const;
 
-  // Where its records come from.
+  // Returns the allocator for this index's records.
   Records& records() { return records_; }
   const Records& records() const { return records_; }
 
   std::size_t size() const { return size_; }
-  // Of the index alone, records not counted.
+  // Returns the memory used by the index structure, excluding the records.
   std::size_t memory_bytes() const;
 
  private:
@@ -94,7 +96,7 @@ class OrderedIndex {
     std::uint64_t prefix;
     Record record;
   };
-  // Capacity is raised by little: doubling would leave a third of the memory unused.
+  // Chunks grow in small steps, because doubling would leave a third of the memory unused.
   using Chunk = boost::container::vector<
       Entry, boost::container::new_allocator<Entry>,
       boost::container::vector_options_t<boost::container::stored_size<std::uint16_t>>>;
@@ -123,10 +125,9 @@ class OrderedIndex {
   void settle_after_erase(std::size_t group, std::size_t chunk);
   void refresh_first(std::size_t group, std::size_t chunk);
 
-  // Where a prefix was found last. A key is looked up up to three times in a row: prefetched, read,
-  // written; the second and third time cost a comparison. All keys of the prefix are in the chunk
-  // named, or there is no hint; `layout` tells whether the chunks are still what they were, and the
-  // entry is only a guess.
+  // Caches the position at which a key prefix was last found, because a key is often prefetched,
+  // read and written in succession. It is stored only if all keys with the prefix are in one chunk,
+  // and is valid while `layout` equals `layout_`. The `entry` field must be verified before use.
   struct Hint {
     std::uint64_t prefix = 0;
     std::uint64_t layout = 0;
@@ -146,7 +147,8 @@ class OrderedIndex {
   boost::container::vector<std::uint64_t> group_firsts_;
   boost::container::vector<Group> groups_;
   std::size_t size_ = 0;
-  std::uint64_t layout_ = 1;  // grows when a chunk comes, goes or gets another first key
+  /// Incremented when a chunk is added or removed, or its first prefix changes.
+  std::uint64_t layout_ = 1;
   mutable std::array<Hint, kHints> hints_{};
 };
 

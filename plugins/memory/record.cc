@@ -13,8 +13,8 @@ bool is_small(std::size_t record_bytes) {
   return record_bytes <= BlockPool::kBlockBytesMax;
 }
 
-// The allocator's blocks are multiples of 16 less its own word: asking for all of one makes the
-// rest ours to grow into.
+// Rounds up to malloc's usable block size, which is a multiple of 16 minus a one-word header. The
+// record can later grow into the slack.
 std::size_t full_block(std::size_t bytes) {
   constexpr std::size_t kGrain = 16;
   return (bytes + sizeof(std::size_t) + kGrain - 1) / kGrain * kGrain - sizeof(std::size_t);
@@ -29,7 +29,7 @@ std::size_t bytes_of(const char* record) {
   return bytes_before_value(record) + (value_size == kKeptMark ? sizeof(KeptValue) : value_size);
 }
 
-// The allocator's own word included.
+// Returns the size of a malloc block, including its header.
 std::size_t large_block_bytes(Record record) {
   return ::malloc_usable_size(record) + sizeof(std::size_t);
 }
@@ -98,7 +98,8 @@ void Records::free(Record record) {
   }
 }
 
-// A record's size tells where its block is from, and of a small one how large that is.
+// free() derives the allocator and the size class from the record's size, so an overwrite must
+// change neither.
 bool overwrite_in_place(Record record, std::string_view value) {
   const RecordView old = view_fields(record);
   if (old.value.size() == kKeptMark) [[unlikely]] {

@@ -1,9 +1,9 @@
-// A key and its value in one block of memory.
+// A key and its value in one block of memory:
 //
 //   u8 key size, or 255 and u32 key size | u32 value size | key | value
 //
-// Five bytes of header for the usual key; sizes are in the machine's byte order. Of a large
-// value that stays where the host has it, a KeptValue stands in its place.
+// Sizes use native byte order. If a large value stays in the server's buffer, the record holds a
+// KeptValue in place of the value.
 #pragma once
 
 #include <cstddef>
@@ -16,18 +16,18 @@
 
 namespace kindred::plugins::memory {
 
-// Not owning: whoever holds it in a container calls Records::free.
+// A raw pointer to a record. The container that stores it must call Records::free().
 using Record = char*;
 
 inline constexpr std::size_t kShortKeyBytesMax = 254;
 inline constexpr unsigned char kLongKeyMark = 255;
 
-// As a value's size: a KeptValue follows the key.
+// A special value size which means that a KeptValue follows the key.
 inline constexpr std::uint32_t kKeptMark = UINT32_MAX;
 struct KeptValue {
   const char* data;
   std::size_t size;
-  std::shared_ptr<const void>* owner;  // the record's
+  std::shared_ptr<const void>* owner;  // Keeps `data` alive, and is deleted with the record.
 };
 
 struct RecordView {
@@ -35,7 +35,7 @@ struct RecordView {
   std::string_view value;
 };
 
-// The value as it lies in the record; kKeptMark long where it is kept elsewhere.
+// Returns the record's raw fields. If the value is stored externally, its size is kKeptMark.
 inline RecordView view_fields(const char* record) {
   const auto short_size = static_cast<unsigned char>(record[0]);
   std::uint32_t key_size = short_size;
@@ -69,22 +69,23 @@ inline std::string_view record_key(const char* record) {
   return view_fields(record).key;
 }
 
-// True when the new value fits into the block and leaves little of it unused; `value` may be the
-// record's own.
+// Overwrites the value if the new one fits the block without wasting much space, and returns
+// whether it did. `value` may point into the record.
 bool overwrite_in_place(Record record, std::string_view value);
 
-// Makes and frees records. Small ones end with it; large ones have to be freed before.
+// Allocates and frees records. The destructor frees small records, but large ones must be freed
+// explicitly.
 class Records {
  public:
-  // Null when memory is out.
+  // Copies the key and value into a new record. Returns null if out of memory.
   Record make(std::string_view key, std::string_view value);
-  // The same without a copy of the value, which `owner` keeps.
+  // Creates a record that references the value without copying it. `owner` keeps the value alive.
   Record make(std::string_view key, std::string_view value, std::shared_ptr<const void> owner);
   void free(Record record);
 
   std::size_t mapped_bytes() const { return small_.memory_bytes(); }
   bool any_large() const { return large_bytes_ != 0; }
-  // Of the blocks that records have.
+  // Returns the total size of the blocks allocated to records.
   std::size_t block_bytes() const { return small_bytes_ + large_bytes_; }
 
  private:

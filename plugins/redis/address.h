@@ -1,4 +1,4 @@
-// Where the server is and how it lets one in.
+// The address and credentials of the backing Redis server.
 #pragma once
 
 #include <cstdint>
@@ -9,19 +9,20 @@
 namespace kindred::plugins::redis {
 
 struct Address {
-  std::string host;  // empty: unix_path
+  std::string host;  // If empty, `unix_path` is used.
   std::uint16_t port = 6379;
   std::string unix_path;
-  std::string user;  // empty: the default user
+  std::string user;  // Empty for the default user.
   std::string password;
   std::uint32_t database = 0;
 
-  // For messages: without the password.
+  // Formats the address for messages, without the password.
   std::string text() const;
 };
 
-// redis://[[user]:password@]host[:port][/database], an IPv6 host in brackets, or
-// unix://[[user]:password@]/path[?db=database]. User and password are taken as they are written.
+// Parses redis://[[user]:password@]host[:port][/database] or
+// unix://[[user]:password@]/path[?db=database]. An IPv6 host needs brackets. The user and password
+// are not percent-decoded.
 std::optional<Address> parse_address(std::string_view url);
 
 }  // namespace kindred::plugins::redis

@@ -22,8 +22,8 @@ std::uint64_t now_ms() {
                                         .count());
 }
 
-// hiredis's adapter overlooks a poll that fails, which is how a reset connection or a refused one
-// shows; reading then tells hiredis the error. The rest is the adapter's.
+// Replaces the poll callback of hiredis's libuv adapter, which ignores poll errors such as a reset
+// or refused connection. Triggering a read makes hiredis notice the error.
 void on_poll(uv_poll_t* handle, int status, int events) {
   const auto* adapter = static_cast<redisLibuvEvents*>(handle->data);
   if (adapter->context != nullptr && (status < 0 || (events & UV_READABLE) != 0)) {
@@ -127,7 +127,8 @@ std::future<Status> Connection::post(Request request) {
 }
 
 void Connection::run() {
-  // A broken connection is an error of its write, not a signal; the process's own go elsewhere.
+  // Block all signals, so that SIGPIPE becomes a write error and other threads handle process
+  // signals.
   sigset_t signals;
   ::sigfillset(&signals);
   ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
@@ -135,7 +136,7 @@ void Connection::run() {
   ::uv_run(&loop_->loop, UV_RUN_DEFAULT);
 }
 
-// Ticks only while something may come too late.
+// Starts the timeout timer, which runs only while a request or a connection attempt is pending.
 void Connection::watch_deadlines() {
   if (::uv_is_active(reinterpret_cast<uv_handle_t*>(&loop_->deadlines)) == 0) {
     const std::uint64_t check_ms = std::max<std::uint64_t>(setup_.timeout_ms / 8, 1);
@@ -188,7 +189,7 @@ void Connection::connect() {
   ::redisAsyncSetDisconnectCallback(context_, Loop::on_disconnect);
 }
 
-// hiredis frees the context itself where the connection failed.
+// If the connection attempt failed, hiredis frees the context itself.
 void Connection::connected(bool ok, const std::string& error) {
   if (ok) {
     let_in_ = false;
@@ -243,18 +244,18 @@ void Connection::greeting_answered(const Pending& greeting) {
   }
 }
 
-// Gives the connection up. Requests that wait for an answer hear of it within.
+// Closes the connection. Requests in flight are failed or requeued during this call.
 void Connection::drop(const std::string& reason) {
   redisAsyncContext* const context = std::exchange(context_, nullptr);
   if (context == nullptr) {
     return;
   }
-  context->onDisconnect = nullptr;  // lost() is told here
+  context->onDisconnect = nullptr;  // lost() is called directly below.
   ::redisAsyncFree(context);
   lost(reason);
 }
 
-// The context is gone.
+// Handles a closed connection and schedules a reconnect, unless the failure is permanent.
 void Connection::lost(const std::string& reason) {
   context_ = nullptr;
   if (std::exchange(ready_, false)) {
@@ -283,7 +284,7 @@ bool Connection::away_for_long() const {
 }
 
 Status Connection::away() const {
-  return Status(StatusCode::kIoError, where() + " is not to be reached: " + reason_);
+  return Status(StatusCode::kIoError, where() + " is unreachable: " + reason_);
 }
 
 void Connection::send_waiting() {
@@ -327,7 +328,8 @@ void Connection::send(PendingPtr pending) {
   }
 }
 
-// Replies come in the order of sending, so the one that is complete is the first in flight.
+// Records one reply, which is null if the connection broke, and finishes the request after its last
+// reply.
 void Connection::replied(Pending* pending, const redisReply* reply) {
   if (reply == nullptr) {
     pending->broken = true;
@@ -357,7 +359,7 @@ void Connection::finish(const PendingPtr& pending) {
   }
   pending->outcome.set_value(
       pending->broken
-          ? Status(StatusCode::kIoError, where() + ": the connection broke before the answer")
+          ? Status(StatusCode::kIoError, where() + ": the connection closed before the reply")
           : pending->request.answered(pending->replies));
 }
 
@@ -376,7 +378,7 @@ void Connection::check_deadlines() {
   } else if (context_ != nullptr && !ready_ && in_flight_.empty() && attempt_deadline_ms_ < now) {
     drop("no connection within " + std::to_string(setup_.timeout_ms) + " ms");
   }
-  // In no order: what was sent already and waits again is behind what came later.
+  // The queue is not sorted by deadline, because retried requests go to the back.
   const auto late = std::stable_partition(
       waiting_.begin(), waiting_.end(),
       [now](const PendingPtr& pending) { return pending->deadline_ms >= now; });

@@ -1,4 +1,4 @@
-// One pipelined connection to a Redis server, on a thread of its own, that comes back when lost.
+// A pipelined connection to a Redis server. It runs on its own thread and reconnects automatically.
 #pragma once
 
 #include <atomic>
@@ -21,45 +21,47 @@ namespace kindred::plugins::redis {
 
 struct Request {
   std::vector<Command> commands;
-  // Sent again when the connection breaks before the answer: for requests that change nothing.
+  // If true, the request is resent after a connection failure. Only read-only requests may set
+  // this.
   bool repeatable = true;
-  // On the connection's thread, right before it is sent: the last commands. May be empty.
+  // An optional callback that appends final commands. It runs on the connection thread just before
+  // sending.
   std::function<void(std::vector<Command>*)> complete;
-  // On the connection's thread, with the replies, one a command; what it returns is the outcome.
-  // Not called when there was no answer.
+  // Converts the replies, one per command, into the request's result. It runs on the connection
+  // thread, and only if all replies arrived.
   std::function<Status(std::vector<Reply>&)> answered;
 };
 
 struct ConnectionSetup {
   Address address;
   std::uint64_t timeout_ms = 0;
-  // What is said before all else on each new connection, on the connection's thread: given the
-  // replies to the commands before (none to begin with), the next; none when all is said.
-  // kCorruption and kInvalidArgument end the connection for good.
+  // Drives the handshake of each new connection, on the connection thread. It receives the previous
+  // step's replies (none at first) and sets the next commands (none when finished). Returning
+  // kCorruption or kInvalidArgument closes the connection permanently.
   std::function<Status(const std::vector<Reply>& replies, std::vector<Command>* next)> greet;
 };
 
-// Any thread may call; those that wait at the same time share round trips. Nothing waits longer
-// than about timeout_ms; a server that has been away for that long is reported at once.
+// The connection is thread-safe, and concurrent requests are pipelined. A request fails after about
+// timeout_ms, or immediately if the server has already been unreachable for that long.
 class Connection {
  public:
   explicit Connection(ConnectionSetup setup);
-  // No call is under way.
+  // No call may be in progress during destruction.
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
-  // Waits for the answer.
+  // Sends the request and waits for its result.
   Status call(Request request);
-  // Doesn't.
+  // Sends the request without waiting.
   std::future<Status> post(Request request);
 
   std::string where() const { return setup_.address.text(); }
-  // How often it was lost.
+  // Returns the number of times that an established connection was lost.
   std::uint64_t losses() const { return losses_; }
 
  private:
-  struct Loop;  // libuv's part
+  struct Loop;  // The libuv loop and its handles.
   struct Pending {
     Request request;
     std::promise<Status> outcome;
@@ -71,7 +73,7 @@ class Connection {
   };
   using PendingPtr = std::shared_ptr<Pending>;
 
-  // All that follows is the connection's thread's.
+  // The following methods run on the connection thread.
   void run();
   void wake();
   void connect();
@@ -96,12 +98,12 @@ class Connection {
   std::unique_ptr<Loop> loop_;
   std::mutex mutex_;
   std::vector<PendingPtr> submitted_;
-  bool stopping_ = false;  // under mutex_
+  bool stopping_ = false;  // Guarded by mutex_.
 
   redisAsyncContext* context_ = nullptr;
   bool ready_ = false;
-  bool let_in_ = false;  // AUTH and SELECT are answered
-  Status refused_;       // not ok: for good
+  bool let_in_ = false;  // True once AUTH and SELECT have succeeded.
+  Status refused_;  // If this is an error, the connection has failed permanently.
   std::string reason_ = "not connected yet";
   std::uint64_t away_since_ms_ = 0;
   std::uint64_t attempt_deadline_ms_ = 0;

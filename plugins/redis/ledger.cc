@@ -16,7 +16,7 @@
 namespace kindred::plugins::redis {
 namespace {
 
-// One line of a fixed size, so that a number is replaced in place.
+// The ledger is a single fixed-size line, so it can be overwritten in place.
 constexpr char kWritten[] =
     "kindred-redis 1 owner %016" PRIx64 " claimed %d acknowledged %020" PRIu64 " client %020" PRIu64
     " run %-40s\n";
@@ -47,7 +47,7 @@ Status Ledger::open(const std::string& dir, std::unique_ptr<Ledger>* opened) {
   }
   std::unique_ptr<Ledger> ledger(new Ledger(path, fd));
   if (::flock(fd, LOCK_EX | LOCK_NB) != 0) {
-    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is held by another opener")
+    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is locked by another node")
                                 : io_error(path);
   }
   Status status = ledger->load();

@@ -1,4 +1,4 @@
-// What an engine's directory remembers of data that lies elsewhere.
+// Local metadata about the data that the engine keeps in an external Redis server.
 #pragma once
 
 #include <cstdint>
@@ -9,9 +9,9 @@
 
 namespace kindred::plugins::redis {
 
-// The file LEDGER: a random id under which the server keeps this directory's data, whether it has
-// taken any, the number of the last batch that it acknowledged, and the last connection to it.
-// Survives the process. Held by one opener. One thread at a time.
+// The LEDGER file. It stores a random owner id, whether that id has claimed its key prefix on the
+// server, the number of the last acknowledged batch, and the identity of the last connection. The
+// file is locked while open. Not thread-safe.
 class Ledger {
  public:
   static Status open(const std::string& dir, std::unique_ptr<Ledger>* opened);
@@ -22,15 +22,16 @@ class Ledger {
   const std::string& owner() const { return owner_; }
   bool claimed() const { return claimed_; }
   std::uint64_t acknowledged() const { return acknowledged_; }
-  // The server's name of its run, and of a connection in it; "-" and 0 before the first.
+  // The server's run_id and the CLIENT ID of the last connection, or "-" and 0 before the first
+  // connection.
   const std::string& run() const { return run_; }
   std::uint64_t client() const { return client_; }
 
-  // `run` without spaces, up to 40 bytes.
+  // `run` must be at most 40 bytes long and contain no spaces.
   Status set_connection(const std::string& run, std::uint64_t client);
-  // Synced.
+  // Records that the key prefix has been claimed, and syncs the file.
   Status set_claimed();
-  // Handed to the system: a crash of the machine may take it back to an earlier number.
+  // Records the last acknowledged batch without syncing, so a machine crash may revert it.
   Status set_acknowledged(std::uint64_t number);
 
  private:

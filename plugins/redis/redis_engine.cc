@@ -26,9 +26,10 @@
 namespace kindred::plugins::redis {
 namespace {
 
-// Of a stored key: its kind and the high byte of its slot.
+// Keys are indexed by their first two bytes, which hold the record kind and the high byte of the
+// slot.
 constexpr std::size_t kIndexBytes = 2;
-// What the server takes as one string unless it is set up otherwise.
+// Redis's default limit on the size of a string.
 constexpr std::size_t kStringBytesMax = std::size_t{512} << 20;
 constexpr std::size_t kItemsOfCommandMax = 4096;
 constexpr std::size_t kPageEntriesMax = 1024;
@@ -47,7 +48,7 @@ std::uint64_t number_of(const Reply& reply) {
   return number;
 }
 
-// As long as the server lives, and of this one alone.
+// Extracts run_id, which uniquely identifies a server process, from an INFO reply.
 std::string run_of(std::string_view info) {
   const std::string_view field = "run_id:";
   const std::size_t at = info.find(field);
@@ -58,7 +59,7 @@ std::string run_of(std::string_view info) {
   return std::string(rest.substr(0, rest.find_first_of("\r\n ")));
 }
 
-// Appends commands `head... item...` with as many items in each as a server likes.
+// Appends commands of the form `head... item...`, with at most kItemsOfCommandMax items in each.
 void add_chunked(const Command& head, std::size_t words_of_item, std::vector<std::string> words,
                  std::vector<Command>* commands) {
   const std::size_t stride = kItemsOfCommandMax * words_of_item;
@@ -89,7 +90,7 @@ class RedisEngine : public Engine {
                               return greet(replies, next);
                             }})) {}
 
-  // Reads which indexes there are; before any other call.
+  // Loads the list of indexes from the server. Must be called first.
   Status start();
 
   Capabilities capabilities() const override { return kCapabilities; }
@@ -98,7 +99,7 @@ class RedisEngine : public Engine {
   Status apply(const WriteBatch& batch, Durability durability) override;
   Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) override;
   Status erase(std::string_view begin, std::string_view end) override;
-  // As of the call before: nothing waits for the server here.
+  // Returns cached statistics and starts a background refresh, so it never waits for the server.
   EngineStats stats() override;
   Status close() override {
     connection_.reset();
@@ -128,21 +129,23 @@ class RedisEngine : public Engine {
   Request figures_request();
 
   const std::string prefix_;
-  std::unique_ptr<Ledger> ledger_;  // the connection's thread's
-  std::uint64_t sequence_ = 0;      // the connection's thread's
-  bool greeted_ = false;            // the connection's thread's
+  std::unique_ptr<Ledger> ledger_;  // Used only on the connection thread.
+  std::uint64_t sequence_ = 0;  // Used only on the connection thread.
+  bool greeted_ = false;  // Used only on the connection thread.
 
   std::mutex mutex_;
-  // Of an index: whether the server is known to list it. What isn't may be there all the same.
+  // All indexes that may exist. The value is true if the index is confirmed to be listed in
+  // <prefix>d.
   std::map<std::string, bool, std::less<>> indexes_;
   EngineStats figures_;
   std::future<Status> asked_figures_;
 
-  std::unique_ptr<Connection> connection_;  // last: its thread uses the others
+  // Declared last, because its thread uses the other members.
+  std::unique_ptr<Connection> connection_;
 };
 
-// First the connection before this one is ended for certain: a batch that still lies in its buffers
-// must not run after those that come now. Then the server shows that it has what it acknowledged.
+// Runs the connection handshake. It kills the previous connection, so that a batch still buffered
+// there cannot run after newer ones. It then checks that the server has all acknowledged batches.
 Status RedisEngine::greet(const std::vector<Reply>& replies, std::vector<Command>* next) {
   if (replies.empty()) {
     greeted_ = false;
@@ -170,14 +173,14 @@ Status RedisEngine::check_owner(const std::vector<Reply>& replies) {
   const std::uint64_t sequence = number_of(replies.back());
   if (owner.kind == Reply::Kind::kText && owner.text != ledger_->owner()) {
     return Status(StatusCode::kInvalidArgument,
-                  "another directory's data is under '" + prefix_ + "'");
+                  "another node already uses the key prefix '" + prefix_ + "'");
   }
   if (owner.kind != Reply::Kind::kText || sequence < ledger_->acknowledged()) {
     return Status(StatusCode::kCorruption,
-                  "data is lost under '" + prefix_ + "': batch " + std::to_string(sequence) +
-                      " is the last there, " + std::to_string(ledger_->acknowledged()) +
-                      " was acknowledged; without the engine's directory the node starts empty and "
-                      "fills itself from others");
+                  "the Redis server has lost data under '" + prefix_ + "': batch " + std::to_string(sequence) +
+                      " is its latest, but batch " + std::to_string(ledger_->acknowledged()) +
+                      " was acknowledged; remove the engine's directory to restart empty and "
+         "bootstrap from other replicas");
   }
   sequence_ = std::max(sequence_, sequence);
   return ledger_->claimed() ? Status() : ledger_->set_claimed();
@@ -210,7 +213,7 @@ Status RedisEngine::read(std::vector<Command> commands, std::vector<Reply>* repl
   return connection_->call(std::move(request));
 }
 
-// All of the changes or none, numbered in the order of sending.
+// Runs the changes in one MULTI/EXEC, with a sequence number assigned when it is sent.
 Status RedisEngine::transact(std::vector<Command> changes) {
   Request request;
   request.commands.push_back({"MULTI"});
@@ -288,7 +291,7 @@ Status RedisEngine::apply(const WriteBatch& batch, Durability durability) {
     const WriteBatch::Operation operation = batch[i];
     if (operation.value.size() > kStringBytesMax ||
         prefix_.size() + 1 + operation.key.size() > kStringBytesMax) {
-      return Status(StatusCode::kNoSpace, "a key or value over the server's 512 MiB");
+      return Status(StatusCode::kNoSpace, "a key or value exceeds Redis's 512 MiB limit");
     }
     last[operation.key] = i;
   }
@@ -339,8 +342,8 @@ void RedisEngine::change_index(const char* command,
   }
 }
 
-// Lists the indexes that the server may not list yet. A scan looks into them from now on: whether
-// the batch came through may stay unknown.
+// Adds commands that register new indexes on the server. Scans include these indexes immediately,
+// because the batch may be applied even if it reports an error.
 void RedisEngine::announce(const std::map<std::string, std::vector<std::string>>& keys,
                            std::vector<Command>* commands, std::vector<std::string>* fresh) {
   const std::lock_guard lock(mutex_);
@@ -405,7 +408,7 @@ Status RedisEngine::scan_index(std::string_view index, std::string_view begin, s
     for (std::size_t i = 0; i < keys[0].elements.size(); ++i) {
       const Reply& value = values[0].elements[i];
       bytes += value.text.size();
-      // Not there: removed since the page's keys were read.
+      // A missing value means that the key was deleted after the index was read.
       if (value.kind == Reply::Kind::kText && !visitor(keys[0].elements[i].text, value.text)) {
         *stopped = true;
         return status;
@@ -416,7 +419,7 @@ Status RedisEngine::scan_index(std::string_view index, std::string_view begin, s
     }
     from = std::move(keys[0].elements.back().text);
     after_from = true;
-    // Pages of about the bytes wanted, whatever the values' size.
+    // Adapt the number of keys so that each page holds about kPageBytesWanted.
     count = bytes > kPageBytesWanted ? std::max<std::size_t>(count / 2, 1)
                                      : std::min(count * 2, kPageEntriesMax);
   }
@@ -432,7 +435,8 @@ Status RedisEngine::erase(std::string_view begin, std::string_view end) {
   return Status();
 }
 
-// Key by key as listed: a range of the index could hold a key that was put since.
+// Removes exactly the keys that were listed. Removing a range of the index could drop a key that
+// was written concurrently.
 Status RedisEngine::erase_index(std::string_view index, std::string_view begin,
                                 std::string_view end) {
   while (true) {

@@ -47,16 +47,16 @@ Status status_of_error(const std::string& where, const std::string& error) {
 }
 
 Status status_of_transaction(const std::string& where, const std::vector<Reply>& replies) {
-  // An error before EXEC tells why EXEC was refused.
+  // An error from queueing a command explains why EXEC was refused, so report it first.
   for (const Reply& reply : replies) {
     if (reply.is_error()) {
       return status_of_error(where, reply.text);
     }
   }
   if (replies.empty() || replies.back().kind != Reply::Kind::kArray) {
-    return Status(StatusCode::kIoError, where + ": a transaction without its results");
+    return Status(StatusCode::kIoError, where + ": EXEC did not return an array");
   }
-  // Redis goes on after a command that fails: part of the batch may be there.
+  // Redis does not roll back after a failed command, so the batch may be partially applied.
   for (const Reply& reply : replies.back().elements) {
     if (reply.is_error()) {
       return Status(StatusCode::kIoError, where + ": " + reply.text);

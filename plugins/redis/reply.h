@@ -1,4 +1,4 @@
-// A server's reply, owned, and what its errors mean to an engine.
+// An owned copy of a hiredis reply, and the mapping of Redis errors to engine statuses.
 #pragma once
 
 #include <cstdint>
@@ -16,20 +16,22 @@ using Command = std::vector<std::string>;
 struct Reply {
   enum class Kind : std::uint8_t { kNil, kText, kInteger, kArray, kError };
   Kind kind = Kind::kNil;
-  std::string text;  // kText, kError
+  std::string text;  // Set for kText and kError.
   std::int64_t integer = 0;
-  std::vector<Reply> elements;  // kArray
+  std::vector<Reply> elements;  // Set for kArray.
 
   bool is_error() const { return kind == Kind::kError; }
 };
 
-// Copies all of it.
+// Returns a deep copy of `reply`.
 Reply own(const redisReply& reply);
 
-// `where` names the server. kNoSpace and kReadOnly: the server refused, nothing was applied.
+// Converts a Redis error from the server named `where`. kNoSpace and kReadOnly mean that nothing
+// was applied.
 Status status_of_error(const std::string& where, const std::string& error);
 
-// Of a transaction's replies, MULTI first and EXEC last: applied whole, or what kept it from that.
+// Checks a transaction's replies, from MULTI to EXEC. Returns the first error, or kOk if all
+// commands succeeded.
 Status status_of_transaction(const std::string& where, const std::vector<Reply>& replies);
 
 }  // namespace kindred::plugins::redis

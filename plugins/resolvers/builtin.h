@@ -1,4 +1,4 @@
-// The resolvers that come with the store: union, max, min.
+// The built-in conflict resolvers: union, max and min.
 #pragma once
 
 #include "plugins/api/resolver_registry.h"

@@ -8,7 +8,7 @@
 namespace kindred::plugins::resolvers {
 namespace {
 
-// A long double holds every 64-bit integer.
+// Parses a finite number. It uses long double, which represents every 64-bit integer exactly.
 std::optional<long double> number_of(std::string_view text) {
   long double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);

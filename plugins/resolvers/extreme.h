@@ -1,4 +1,4 @@
-// max and min.
+// The max and min conflict resolvers.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@ namespace kindred::plugins::resolvers {
 
 enum class Extreme : std::uint8_t { kMax, kMin };
 
-// The greatest or the least number among the values. Values that are no decimal numbers count only
-// where no value is one; these, and numbers that are equal, are compared byte by byte.
+// Returns a resolver that picks the largest or smallest number. Numbers always win over non-numeric
+// values. Equal numbers and non-numeric values are compared bytewise.
 std::shared_ptr<const Resolver> make_extreme(Extreme extreme);
 
 }  // namespace kindred::plugins::resolvers

@@ -12,10 +12,10 @@ namespace {
 
 using Json = nlohmann::json;
 
-// Deeper ones cost a copy of what is inside for each level.
+// Nesting is limited because each level copies its contents.
 constexpr std::size_t kDepthMax = 64;
 
-// What the parser tells of a text, put together from the inside out.
+// A SAX handler that builds the canonical text of each array element.
 class ArrayReader {
  public:
   explicit ArrayReader(std::vector<std::string>* elements) : elements_(elements) {}
@@ -26,7 +26,8 @@ class ArrayReader {
   bool number_unsigned(Json::number_unsigned_t value) { return add(std::to_string(value)); }
   bool number_float(Json::number_float_t /*value*/, const std::string& text) { return add(text); }
   bool string(std::string& value) { return add(Json(std::move(value)).dump()); }
-  bool binary(Json::binary_t& /*value*/) { return false; }  // JSON has none
+  // Binary values never occur in JSON text.
+  bool binary(Json::binary_t& /*value*/) { return false; }
 
   bool start_object(std::size_t /*size*/) { return open(true); }
   bool key(std::string& name) {
@@ -63,12 +64,12 @@ class ArrayReader {
  private:
   struct Open {
     bool is_object = false;
-    std::string name;  // of the member that comes next
+    std::string name;  // The name of the object member being parsed.
     std::map<std::string, std::string> members;
     std::vector<std::string> elements;
   };
 
-  // The outermost is the array.
+  // Starts an object or array. The outermost value must be an array.
   bool open(bool is_object) {
     if ((open_.empty() && is_object) || open_.size() == kDepthMax) {
       return false;

@@ -1,4 +1,4 @@
-// JSON arrays in a form in which equal elements are equal bytes.
+// Parses JSON arrays into a canonical form, so that elements can be compared bytewise.
 #pragma once
 
 #include <string>
@@ -7,9 +7,9 @@
 
 namespace kindred::plugins::resolvers {
 
-// The array's elements, each as compact JSON: object members sorted by name, the last one of a name
-// counting; strings escaped one way; numbers as they were written, so that none loses digits.
-// False where `text` is no JSON array, or one that is nested more than 64 deep.
+// Returns each element as compact JSON. Object members are sorted by name, the last duplicate wins,
+// string escapes are normalized, and numbers keep all their digits. Returns false if `text` is not
+// a JSON array or is nested more than 64 levels deep.
 bool read_json_array(std::string_view text, std::vector<std::string>* elements);
 
 }  // namespace kindred::plugins::resolvers

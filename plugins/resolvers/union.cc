@@ -11,7 +11,7 @@
 namespace kindred::plugins::resolvers {
 namespace {
 
-// False where a value is no array.
+// Returns false if any non-empty value is not a JSON array.
 bool union_of_arrays(std::span<const std::string_view> values, std::string* resolved) {
   std::set<std::string> all;
   for (const std::string_view value : values) {

@@ -1,4 +1,4 @@
-// union: sets that concurrent writers add to.
+// The union conflict resolver, for values that represent sets.
 #pragma once
 
 #include <memory>
@@ -7,9 +7,9 @@
 
 namespace kindred::plugins::resolvers {
 
-// Values that are all JSON arrays: one array of the elements of all, each once, in byte order of
-// their compact form. Else: the lines of all, each once, in byte order, with a line break at the
-// end where a value has one. Empty values add nothing.
+// Returns the union resolver. If all values are JSON arrays, the result is an array of their
+// distinct elements, sorted by canonical text. Otherwise it contains their distinct lines in byte
+// order, with a trailing newline if any value had one. Empty values are ignored.
 std::shared_ptr<const Resolver> make_union();
 
 }  // namespace kindred::plugins::resolvers

@@ -16,7 +16,7 @@
 namespace kindred::plugins::rocks {
 namespace {
 
-// About what a database needs at least for opening.
+// The size of the test file, which is roughly the space needed to open a database.
 constexpr std::size_t kTrialBytes = std::size_t{1} << 20;
 constexpr long kEventLogBytesMax = 1L << 20;
 
@@ -54,7 +54,7 @@ class EventLog : public rocksdb::Logger {
 
  private:
   std::mutex mutex_;
-  std::FILE* const file_;  // null where it could not be opened
+  std::FILE* const file_;  // Null if the file could not be opened.
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// What the engine needs of its directory besides RocksDB.
+// File system helpers for the RocksDB engine.
 #pragma once
 
 #include <rocksdb/env.h>
@@ -10,11 +10,11 @@
 
 namespace kindred::plugins::rocks {
 
-// Whether files in `dir` can be written and synced now: writes one and takes it away again.
+// Checks that `dir` is writable by writing, syncing and deleting a test file.
 Status try_writing(const std::string& dir);
 
-// RocksDB's warnings and errors, in the file LOG of `dir`, which begins again at 1 MiB. RocksDB's
-// own logger ends the process where its file can't be written; this one then says nothing.
+// Returns a logger that writes RocksDB's warnings and errors to `dir`/LOG, which is truncated at 1
+// MiB. It ignores write errors, whereas RocksDB's own logger would abort the process.
 std::shared_ptr<rocksdb::Logger> open_event_log(const std::string& dir);
 
 }  // namespace kindred::plugins::rocks

@@ -68,13 +68,13 @@ Status to_status(const rocksdb::Status& status) {
 }
 
 struct PinnedSlice {
-  PinnedSlice() noexcept {}  // NOLINT: the slice's own constructor only lacks the word
+  PinnedSlice() noexcept {}  // NOLINT: PinnableSlice() does not throw but is not noexcept
   rocksdb::PinnableSlice slice;
 };
 
 class RocksdbEngine : public Engine {
  public:
-  // `is_refusing`: the database is open for reading alone, as after a write that failed.
+  // If `is_refusing` is set, `db` is read-only and the next write tries to reopen it.
   RocksdbEngine(std::unique_ptr<rocksdb::DB> db, const rocksdb::Options& options, std::string dir,
                 bool is_refusing)
       : options_(options), db_(std::move(db)), is_refusing_(is_refusing), dir_(std::move(dir)) {
@@ -154,7 +154,7 @@ class RocksdbEngine : public Engine {
 
   Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) override {
     rocksdb::ReadOptions options;
-    // A scan of everything must not push the points that clients ask for out of the cache.
+    // A large scan must not evict the blocks that point reads need.
     options.fill_cache = false;
     const rocksdb::Slice upper = to_slice(end);
     if (!end.empty()) {
@@ -222,12 +222,12 @@ class RocksdbEngine : public Engine {
   }
 
  private:
-  static constexpr const char* kGone = "the database could not be opened again";
+  static constexpr const char* kGone = "the database could not be reopened after a write error";
   static Status gone() { return Status(StatusCode::kIoError, std::string("rocksdb: ") + kGone); }
 
-  // Once RocksDB failed to write it refuses all that follows, most kinds of failures for good, and
-  // after a lack of space until more is free than a small device has. Opening it anew is the one
-  // way that always works.
+  // Runs a write, first reopening the database if an earlier write failed. RocksDB rejects all
+  // writes after a failure, and its automatic recovery handles few errors and needs more free space
+  // than a small disk has.
   template <typename Write>
   Status change(Write&& write) {
     if (is_refusing_.load(std::memory_order_relaxed)) {
@@ -246,17 +246,18 @@ class RocksdbEngine : public Engine {
     return to_status(status);
   }
 
-  // Not before the device takes writes, so that what can be read stays readable.
+  // Reopens the database. It first checks that the disk is writable, so that reads keep working if
+  // it is not.
   Status open_anew() {
     if (Status status = try_writing(dir_); !status.ok()) {
       return status;
     }
     const std::unique_lock lock(gate_);
     if (!is_refusing_.load(std::memory_order_relaxed)) {
-      return Status();  // another thread did
+      return Status();  // Another thread has already reopened the database.
     }
     if (db_ != nullptr) {
-      static_cast<void>(db_->Close());  // it says again what it refuses writes for
+      static_cast<void>(db_->Close());  // Close() only repeats the earlier write error.
       db_.reset();
     }
     rocksdb::DB* raw = nullptr;
@@ -277,7 +278,8 @@ class RocksdbEngine : public Engine {
     rocksdb::WriteBatch writes;
     std::string last;
     if (end.empty()) {
-      // DeleteRange needs an upper bound: up to the last key, and the last key by itself.
+      // DeleteRange needs an exclusive upper bound. Use the last key, and delete that key
+      // separately.
       const std::unique_ptr<rocksdb::Iterator> iterator(db.NewIterator(rocksdb::ReadOptions()));
       iterator->SeekToLast();
       if (!iterator->Valid() || to_view(iterator->key()) < begin) {
@@ -300,8 +302,8 @@ class RocksdbEngine : public Engine {
     return db_ != nullptr && db_->GetIntProperty(name, &value) ? value : 0;
   }
 
-  const rocksdb::Options options_;  // its block cache holds what values are pinned in
-  // Held shared by every call on db_, exclusively where db_ is replaced.
+  const rocksdb::Options options_;  // Owns the block cache, so pinned values survive a reopen.
+  // Held shared by every call on db_, and exclusively while db_ is replaced.
   std::shared_mutex gate_;
   std::unique_ptr<rocksdb::DB> db_;
   std::atomic<bool> is_refusing_;
@@ -323,7 +325,7 @@ OpenedEngine open_rocksdb_engine(const OpenOptions& options) {
   }
   rocksdb::DB* raw = nullptr;
   status = to_status(rocksdb::DB::Open(database_options, options.dir, &raw));
-  // What is there can be read from a device that takes no writes, and these go on once it does.
+  // On a full or read-only disk, open the database read-only. Writes resume when the disk recovers.
   const bool is_refusing =
       (status.code == StatusCode::kNoSpace || status.code == StatusCode::kReadOnly) &&
       rocksdb::DB::OpenForReadOnly(database_options, options.dir, &raw).ok();

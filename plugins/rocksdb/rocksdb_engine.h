@@ -1,13 +1,13 @@
-// The default engine: one RocksDB database a node.
+// The default storage engine. Each node has one RocksDB database.
 #pragma once
 
 #include "plugins/api/registry.h"
 
 namespace kindred::plugins::rocks {
 
-// Any thread. kNone writes past the log and is flushed at close; kAsync leaves syncing to the
-// operating system; kGroup calls that wait at the same time share one sync.
-// Settings, bytes unless said (see rocksdb_options.cc for what they bound):
+// The engine is thread-safe. kNone bypasses the write-ahead log, kAsync leaves syncing to the
+// operating system, and concurrent kGroup calls share one sync.
+// The settings and their defaults are (see rocksdb_options.cc):
 //   block-cache-bytes [256 MiB], write-buffer-bytes [64 MiB], write-buffers-max [3],
 //   log-bytes-max [512 MiB], open-files-max [512], bloom-bits-per-key [10],
 //   background-jobs-max [2], compression [lz4] (lz4 | none)
@@ -16,7 +16,7 @@ inline constexpr Capabilities kCapabilities = {
 
 OpenedEngine open_rocksdb_engine(const OpenOptions& options);
 
-// For Registry::register_engine("rocksdb", ...).
+// Returns the factory that is registered as "rocksdb".
 EngineFactory rocksdb_engine_factory();
 
 }  // namespace kindred::plugins::rocks

@@ -26,7 +26,7 @@ void set_tables(std::uint64_t block_cache_bytes, std::uint64_t bloom_bits_per_ke
                 rocksdb::Options* options) {
   rocksdb::BlockBasedTableOptions tables;
   tables.block_cache = rocksdb::NewLRUCache(block_cache_bytes);
-  // Indexes and filters inside the cache, so that its size is a bound on all of them.
+  // Keep indexes and filters in the block cache, so that its size limit covers them too.
   tables.cache_index_and_filter_blocks = true;
   tables.cache_index_and_filter_blocks_with_high_priority = true;
   tables.pin_l0_filter_and_index_blocks_in_cache = true;
@@ -39,7 +39,7 @@ void set_tables(std::uint64_t block_cache_bytes, std::uint64_t bloom_bits_per_ke
   options->table_factory.reset(rocksdb::NewBlockBasedTableFactory(tables));
 }
 
-// Nothing of RocksDB's runs while the node is idle, and its log tells only what went wrong.
+// Disables periodic statistics work and logs only warnings and errors.
 void set_quiet(rocksdb::Options* options) {
   options->stats_dump_period_sec = 0;
   options->stats_persist_period_sec = 0;
@@ -74,22 +74,23 @@ Status make_options(const std::vector<std::pair<std::string, std::string>>& sett
 
   options->create_if_missing = true;
   options->paranoid_checks = true;
-  // A torn tail of the log is a write that nobody acknowledged. Damage before it must be told: what
-  // follows it was acknowledged.
+  // A torn log tail was never acknowledged and can be ignored. Earlier corruption must be reported,
+  // because acknowledged writes follow it.
   options->wal_recovery_mode = rocksdb::WALRecoveryMode::kTolerateCorruptedTailRecords;
-  // The engine opens the database anew instead, once the device takes writes.
+  // Disable automatic error recovery. The engine reopens the database once the disk is writable.
   options->max_bgerror_resume_count = 0;
   options->write_buffer_size = write_buffer_bytes;
   options->max_write_buffer_number = static_cast<int>(write_buffers_max);
   options->max_total_wal_size = log_bytes_max;
-  options->allow_fallocate = false;  // else a log of one record takes a write buffer's size on disk
+  // With preallocation, even a tiny log would occupy a full write buffer's size on disk.
+  options->allow_fallocate = false;
   options->max_open_files = static_cast<int>(open_files_max);
   options->max_background_jobs = static_cast<int>(background_jobs_max);
   options->level_compaction_dynamic_level_bytes = true;
-  // A memtable answers 'not here' without a walk over its list.
+  // A Bloom filter lets lookups of absent keys skip the memtable's skip list.
   options->memtable_prefix_bloom_size_ratio = 0.02;
   options->memtable_whole_key_filtering = true;
-  // Large files written in the background don't hold up the log's syncs.
+  // Sync table files incrementally, so that background writes do not delay log syncs.
   options->bytes_per_sync = kMiB;
   const bool lz4 = compression == "lz4" && has_compression(rocksdb::kLZ4Compression);
   options->compression = lz4 ? rocksdb::kLZ4Compression : rocksdb::kNoCompression;

@@ -1,4 +1,4 @@
-// How RocksDB is set up for small point reads and writes within bounds.
+// RocksDB options, tuned for small point reads and writes with bounded resource use.
 #pragma once
 
 #include <rocksdb/options.h>
@@ -11,7 +11,8 @@
 
 namespace kindred::plugins::rocks {
 
-// kInvalidArgument for a setting that is unknown or malformed; `*options` is complete when ok.
+// Builds the options from the engine settings. Returns kInvalidArgument for an unknown or malformed
+// setting.
 Status make_options(const std::vector<std::pair<std::string, std::string>>& settings,
                     rocksdb::Options* options);
 

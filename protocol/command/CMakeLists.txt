@@ -1,4 +1,4 @@
-# The table's rows stand with the commands themselves.
+# The command table's entries are defined next to their handlers in server/commands.
 kindred_room(kindred_command
   HOT command_table.cc
   WARM command_spec.cc key_access.cc keyspace_events.cc

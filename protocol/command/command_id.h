@@ -4,7 +4,7 @@
 
 namespace kindred {
 
-// Every command and subcommand there is, for dispatch.
+// Identifies each command and subcommand for dispatch.
 enum class CommandId : uint16_t {
   // connection
   kAuth,
@@ -393,7 +393,7 @@ enum class CommandId : uint16_t {
   kAclUsers,
   kAclWhoami,
 
-  kCount,  // not a command: how many there are
+  kCount,  // The number of commands. This is not a command.
 };
 
 }  // namespace kindred

@@ -39,7 +39,7 @@ AclCategories acl_categories(const CommandSpec& spec) {
   if (spec.has(CommandFlag::kWrite)) {
     categories.add(AclCategory::kWrite);
   }
-  // As in Redis: who may read may not therefore run scripts.
+  // As in Redis, read-only script commands are not in @read, so read access does not allow scripts.
   if (spec.has(CommandFlag::kReadonly) && !spec.categories.has(AclCategory::kScripting)) {
     categories.add(AclCategory::kRead);
   }

@@ -8,12 +8,12 @@
 
 #include "protocol/command/command_id.h"
 
-// What is known of a command, as data: dispatch, COMMAND, DOCS, HELP and docs/commands.md all read
-// this. Facts of Redis's commands are those of Redis 7.0.
+// Command metadata, used by dispatch, COMMAND, HELP and the generated command reference. The
+// metadata of Redis commands matches Redis 7.0.
 
 namespace kindred {
 
-// A set of values of an enum whose values number bits.
+// A set of enum values, each of which is a bit index.
 template <typename Enum>
 class BitSet {
  public:
@@ -33,7 +33,7 @@ class BitSet {
   uint32_t bits_ = 0;
 };
 
-// In the order in which COMMAND INFO names them.
+// Command flags, in the order that COMMAND INFO lists them.
 enum class CommandFlag : uint8_t {
   kWrite,
   kReadonly,
@@ -57,9 +57,8 @@ enum class CommandFlag : uint8_t {
   kCount,
 };
 
-// In the order in which COMMAND INFO names them. @read, @write, @admin, @dangerous (of admin
-// commands), @blocking, @fast and @slow follow from the flags; see acl_categories().
-// Those of data types that are not there yet have no members: rules that name them are still good.
+// ACL categories, in the order that COMMAND INFO lists them. acl_categories() derives @read,
+// @write, @admin, @blocking, @fast and @slow from the flags, and adds @dangerous to admin commands.
 enum class AclCategory : uint8_t {
   kKeyspace,
   kRead,
@@ -85,18 +84,18 @@ enum class AclCategory : uint8_t {
   kCount,
 };
 
-// What a command does with its keys, as Redis's key specs say it.
+// How a command accesses its keys, as in Redis's key specifications.
 enum class KeyFlag : uint8_t {
-  kRo,  // reads
-  kRw,  // reads and writes
-  kOw,  // overwrites unread
-  kRm,  // deletes unread
+  kRo,  // Reads the key.
+  kRw,  // Reads and modifies the key.
+  kOw,  // Overwrites the key without reading it.
+  kRm,  // Deletes the key without reading it.
   kAccess,
   kUpdate,
   kInsert,
   kDelete,
   kVariableFlags,
-  kNotKey,  // a channel, placed by its name like a key
+  kNotKey,  // The argument is a channel name that hashes to a slot like a key.
   kCount,
 };
 
@@ -104,61 +103,66 @@ using CommandFlags = BitSet<CommandFlag>;
 using AclCategories = BitSet<AclCategory>;
 using KeyFlags = BitSet<KeyFlag>;
 
-std::string_view name_of(CommandFlag flag);      // "write"
-std::string_view name_of(AclCategory category);  // "keyspace"
-std::string_view name_of(KeyFlag flag);          // "RO"
+std::string_view name_of(CommandFlag flag);  // For example, "write".
+std::string_view name_of(AclCategory category);  // For example, "keyspace".
+std::string_view name_of(KeyFlag flag);  // For example, "RO".
 
-// Where the keys are among the arguments (the command's name is 0): first, first + stride ... up to
-// `last`, which counts from the end where it is negative. first 0: no keys.
+// The argument indexes of a command's keys: first, first + stride, and so on up to `last`. The
+// command name has index 0, and a negative `last` counts from the end. If `first` is 0, there are
+// no keys.
 struct KeyPositions {
   int first = 0;
   int last = 0;
   int stride = 0;
   KeyFlags flags;
-  KeyFlags rest = {};  // of all but the first key, where they differ
-  // The argument that says how many keys follow it; 0: none does. Where `first` lies before it,
-  // that is one more key.
+  KeyFlags rest = {};  // The flags of the keys after the first, if they differ from `flags`.
+  // The index of the numkeys argument, or 0 for none. If `first` is smaller, it is an additional
+  // key, as in ZUNIONSTORE.
   int count_at = 0;
-  // From that argument on, the one behind the last STORE or STOREDIST is one more key; 0: none is.
+  // The index from which to search for a STORE or STOREDIST destination key, or 0 if there is no
+  // such option.
   int store_from = 0;
-  // They are the first half of what stands behind the word STREAMS, as of XREAD.
+  // True if the keys are the first half of the arguments after STREAMS, as in XREAD.
   bool are_streams = false;
 };
 
-// Where the channels are that a command publishes or subscribes to. first 0: there are none.
+// The argument indexes of a command's pub/sub channels. If `first` is 0, there are no channels.
 struct ChannelPositions {
   size_t first = 0;
-  bool is_list = false;     // up to the last argument, else one
-  bool is_pattern = false;  // subscribed to as a pattern
+  bool is_list = false;  // True if all arguments from `first` onwards are channels.
+  bool is_pattern = false;  // True if the channels are patterns, as in PSUBSCRIBE.
 };
 
-// Carries a command out. The server knows what a Call is.
+// A function that executes a command. Call is defined in server/commands.
 using CommandHandler = void (*)(class Call& call);
 
 struct CommandSpec {
-  std::string_view name;  // lower case; "config|get" of a subcommand
+  std::string_view name;  // The lower-case name. Subcommands use the form "config|get".
   CommandId id;
-  CommandHandler run = nullptr;  // null: a container that is no command itself
-  bool waits_for_all = false;    // runs only when every command before it is answered
-  bool needs_cluster = false;    // answers -LOADING before the node is in a cluster
-  int arity;  // arguments, name included (of a subcommand, both names); -n: at least n
+  CommandHandler run = nullptr;  // Null for a command that requires a subcommand.
+  /// True if the command waits until all earlier commands on the connection have completed.
+  bool waits_for_all = false;
+  /// True if the command fails with -LOADING until the node has joined a cluster.
+  bool needs_cluster = false;
+  /// The number of arguments, including the command and subcommand names. -n means at least n.
+  int arity;
   CommandFlags flags = {};
-  AclCategories categories = {};  // those that do not follow from the flags
+  AclCategories categories = {};  // The ACL categories that are not implied by the flags.
   KeyPositions keys = {};
   ChannelPositions channels = {};
   std::string_view group = {};
   std::string_view since = {};
   std::string_view complexity = {};
   std::string_view summary = {};
-  // What may follow the name: words in capitals are literal, others stand for values, [optional],
-  // <this | that>, [key ...] repeats what stands before it.
+  // The argument syntax. Upper-case words are literal and other words are placeholders. [x] is
+  // optional, <a | b> is a choice, and [key ...] repeats the preceding argument.
   std::string_view syntax = {};
-  std::string_view tips = {};  // hints to cluster clients, parted by spaces
+  std::string_view tips = {};  // Space-separated Redis command tips for cluster clients.
   std::string_view deprecated_since = {};
   std::string_view replaced_by = {};
   std::span<const CommandSpec> subcommands = {};
 
-  // Whether a request of so many arguments, names included, has as many as the command takes.
+  // Returns true if `count` arguments, including the command names, satisfy the arity.
   constexpr bool accepts_arg_count(size_t count) const {
     const auto args = static_cast<int64_t>(count);
     return arity >= 0 ? args == arity : args >= -int64_t{arity};

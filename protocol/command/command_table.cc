@@ -11,12 +11,11 @@ namespace kindred {
 
 namespace {
 
-// Of longer names the key leaves out the middle.
+// A NameKey omits the middle of names that are longer than this.
 constexpr size_t kNameKeyBytesMax = 16;
 
-// A name as two words, in lower case. Setting bit 5 turns nothing but a letter
-// into a letter, so keys of names of letters are equal exactly if the names are but for case; of
-// others they may be equal for names that are not.
+// A command name packed into two integers and lower-cased by setting bit 5 of each byte. This is
+// exact for letters. Names with other characters can collide and need a full comparison.
 struct NameKey {
   uint64_t head = 0;
   uint64_t tail = 0;
@@ -30,8 +29,8 @@ uint64_t load_bytes(const char* from) {
   return word;
 }
 
-// `name` is not empty. Head and tail overlap where it is shorter; with the length they tell
-// names apart.
+// Packs a non-empty name. Head and tail overlap for short names, so lookups must also compare
+// lengths.
 NameKey name_key(std::string_view name) {
   constexpr uint64_t kLowerCase = 0x2020202020202020;
   const char* const bytes = name.data();
@@ -56,7 +55,7 @@ uint64_t name_hash_of(const NameKey& key) {
   return key.head * kHeadFactor + key.tail * kTailFactor;
 }
 
-// Open addressing; at least seven of eight slots are free.
+// An open-addressing hash table of commands, with a load factor of at most 1/8.
 class CommandIndex {
  public:
   [[gnu::noinline]] CommandIndex() {
@@ -94,7 +93,8 @@ class CommandIndex {
   struct Slot {
     NameKey key;
     const CommandSpec* spec = nullptr;
-    bool is_told_by_key = true;  // and its length
+    // True if matching the key and length is enough to identify the name.
+    bool is_told_by_key = true;
   };
 
   size_t slot_of(const NameKey& key) const { return name_hash_of(key) >> shift_; }
@@ -111,8 +111,8 @@ class CommandIndex {
   }
 
   std::vector<const CommandSpec*> commands_;
-  std::vector<Slot> slots_;  // a power of two of them
-  int shift_ = 0;            // leaves a slot's number of a hash
+  std::vector<Slot> slots_;  // The size is a power of two.
+  int shift_ = 0;  // The right shift that turns a hash into a slot index.
 };
 
 const CommandIndex& command_index() {

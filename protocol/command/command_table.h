@@ -9,26 +9,26 @@
 
 namespace kindred {
 
-// The commands' rows, a family each. They are defined beside what carries them out
-// (server/commands), which whoever uses the table links.
+// Returns the command table, with one span per command family. It is defined next to the handlers
+// in server/commands, so users of the table must link that module.
 std::span<const std::span<const CommandSpec>> command_families();
 
-// Every command that is no subcommand, by group.
+// Returns all top-level commands, grouped by family.
 std::span<const CommandSpec* const> all_commands();
 
-// The command of that name, in any case; null if there is none. Does not allocate.
+// Finds a command by its case-insensitive name, or returns null. Does not allocate.
 const CommandSpec* find_command(std::string_view name);
 
-// The subcommand of a container ("get" of CONFIG), in any case; null if there is none.
+// Finds a subcommand, such as "get" of CONFIG, by its case-insensitive name, or returns null.
 const CommandSpec* find_subcommand(const CommandSpec& container, std::string_view name);
 
-// The command or subcommand that a whole request names; null if there is none.
+// Returns the command or subcommand that `request` invokes, or null if it is unknown.
 const CommandSpec* find_requested(std::span<const std::string_view> request);
 
-// Finds "get" as well as "config|get".
+// Finds a command ("get") or a subcommand ("config|get") by its full name, or returns null.
 const CommandSpec* find_command_by_full_name(std::string_view full_name);
 
-// "get" of "config|get".
+// Returns the name without the parent command, for example "get" for "config|get".
 std::string_view short_name(const CommandSpec& spec);
 
 }  // namespace kindred

@@ -23,55 +23,55 @@ struct Family {
 
 constexpr Family kFamilies[] = {
     {"kindred", "versions", "Versions",
-     "Kindred's own commands. A context is opaque text, bound to its key. How they go together, "
-     "and\n"
-     "what they answer: [versions and contexts](../versions.md)."},
+     "These Kindred-specific commands expose the concurrent versions of a key. A context is an opaque\n"
+     "string that identifies the versions you have read. See [versions and contexts](../versions.md)."},
     {"keyspace", "keyspaces", "Keyspaces",
-     "What holds for keys by their names; see [keyspaces](../keyspaces.md)."},
+     "A keyspace holds the settings for all keys that match a pattern. See [keyspaces](../keyspaces.md)."},
     {"ring", "ring", "Ring",
-     "What operators ask of the ring. Replies are arrays of maps; RESP2 shows a map as a flat "
-     "array "
-     "of\n"
-     "fields and values. `node` is a name or host:peerport. A walk through them:\n"
-     "[growing and shrinking a cluster](../operations.md)."},
+     "These commands inspect and change the ring, which assigns partitions to nodes. Reports are arrays\n"
+     "of maps, and RESP2 encodes each map as a flat array. A `node` argument is a name or host:peerport.\n"
+     "See [growing and shrinking a cluster](../operations.md)."},
     {"string", "strings", "Strings",
-     "Plain writes are registers: the later one wins. Where other nodes are down or behind, see\n"
+     "If plain writes to a string conflict, the last write wins. For the behaviour during failures, see\n"
      "[consistency](../differences.md#consistency)."},
-    {"bitmap", "bitmaps", "Bitmaps", "Strings, bit by bit."},
+    {"bitmap", "bitmaps", "Bitmaps",
+     "These commands operate on the individual bits of a string."},
     {"hash", "hashes", "Hashes",
-     "What two sides of a cut write to one hash is all there afterwards; see\n"
-     "[types that merge](../types.md)."},
+     "Fields written on both sides of a network partition are merged when it heals.\n"
+     "See [data types](../types.md)."},
     {"sorted-set", "sorted-sets", "Sorted sets",
-     "What two sides of a cut add to one sorted set is all there afterwards; see\n"
-     "[types that merge](../types.md)."},
+     "Members added on both sides of a network partition are merged when it heals.\n"
+     "See [data types](../types.md)."},
     {"set", "sets", "Sets",
-     "What two sides of a cut add to one set is all there afterwards; see\n"
-     "[types that merge](../types.md)."},
+     "Members added on both sides of a network partition are merged when it heals.\n"
+     "See [data types](../types.md)."},
     {"list", "lists", "Lists",
-     "What two sides of a cut push to one list is all there afterwards, by time; see\n"
-     "[types that merge](../types.md)."},
+     "Elements pushed on both sides of a network partition are merged when it heals.\n"
+     "See [data types](../types.md)."},
     {"stream", "streams", "Streams",
-     "Only the side of a cut that has W owners of a stream adds to it; see\n"
-     "[types](../types.md#streams)."},
-    {"geo", "places", "Places", "They lie in sorted sets, with a score that tells where they are."},
+     "During a network partition, only the side with a majority of a stream's replicas can add entries.\n"
+     "See [data types](../types.md#streams)."},
+    {"geo", "places", "Geospatial indexes",
+     "A geospatial index is a sorted set whose scores encode the members' coordinates."},
     {"hyperloglog", "hyperloglogs", "HyperLogLogs",
-     "What two sides of a cut counted in one HyperLogLog counts together afterwards; see\n"
-     "[types that merge](../types.md)."},
+     "Elements added on both sides of a network partition are merged when it heals.\n"
+     "See [data types](../types.md)."},
     {"generic", "keys", "Keys and expiry",
-     "`SCAN`, `KEYS` and `RANDOMKEY` speak for the whole store from any node; see\n"
-     "[the whole store](../differences.md#the-whole-store)."},
-    {"pubsub", "messages", "Messages",
-     "Messages go to the listeners at every node, at most once. A shard channel lies at no node of "
-     "its\n"
-     "own here."},
+     "`SCAN`, `KEYS` and `RANDOMKEY` cover the entire cluster from any node.\nSee "
+         "[differences from Redis](../differences.md)."},
+    {"pubsub", "messages", "Pub/sub",
+     "Messages are delivered at most once to subscribers on every node. Unlike in Redis Cluster,\n"
+     "shard channels are not tied to a node."},
     {"transactions", "transactions", "Transactions",
-     "Commands are queued and run in their order; see "
+     "`MULTI` queues commands, and `EXEC` runs them atomically. For the exceptions, see\n"
      "[consistency](../differences.md#consistency)."},
     {"scripting", "scripts", "Scripts",
-     "Scripts and functions run isolated on keys of one partition; see [scripts](../scripts.md)."},
+     "Scripts and functions run atomically and may use keys in any partition.\nSee "
+         "[scripts](../scripts.md)."},
     {"connection", "connections", "Connections", ""},
     {"server", "server", "Server", ""},
-    {"cluster", "cluster", "Cluster", "Redis Cluster's view of the ring, for its clients."},
+    {"cluster", "cluster", "Cluster",
+     "These commands let Redis Cluster clients discover which node serves each hash slot."},
 };
 
 std::string upper_case_name(std::string_view name) {
@@ -80,14 +80,14 @@ std::string upper_case_name(std::string_view name) {
   return upper;
 }
 
-// Those that can be called: a container without a form of its own only lends its name.
+// Returns the group's callable commands and subcommands, sorted by name.
 std::vector<const CommandSpec*> commands_of(std::string_view group) {
   std::vector<const CommandSpec*> found;
   for (const CommandSpec* spec : all_commands()) {
     if (spec->group != group) {
       continue;
     }
-    // COMMAND alone is a command too; the other containers need a subcommand.
+    // COMMAND can be called on its own, whereas other parent commands require a subcommand.
     if (!spec->is_container() || spec->accepts_arg_count(1)) {
       found.push_back(spec);
     }
@@ -120,7 +120,7 @@ void append_command(const CommandSpec& spec, std::string& page) {
                                                                                       : "Redis ";
   page += std::string(spec.since) + ". " + std::string(spec.complexity) + ".";
   if (!spec.deprecated_since.empty()) {
-    page += " Old: use " + std::string(spec.replaced_by) + " instead.";
+    page += " Deprecated: use " + std::string(spec.replaced_by) + " instead.";
   }
   page += " Categories:" + categories_of(spec) + ".\n\n";
 }
@@ -146,9 +146,9 @@ std::string link_to(const CommandSpec& spec, const Family& family) {
 DocsPage command_index_page() {
   std::string page =
       "# Commands\n\n" + std::string(kPageMark) +
-      "Every command that a node knows; any other is an unknown command. In the syntax, "
-      "words in\ncapitals are typed as they are (in any case), `[...]` may be left out, "
-      "`|` parts alternatives.\n\n| family | commands |\n|---|---|\n";
+      "This page lists every command that Kindred supports. In the syntax, "
+      "words in\ncapitals are case-insensitive keywords, `[...]` is optional, and "
+      "`|` separates alternatives.\n\n| family | commands |\n|---|---|\n";
   for (const Family& family : kFamilies) {
     page +=
         "| [" + std::string(family.heading) + "](commands/" + std::string(family.file) + ".md) |";

@@ -6,11 +6,11 @@
 namespace kindred {
 
 struct DocsPage {
-  std::string path;  // below docs/, such as "commands/strings.md"
+  std::string path;  // Relative to docs/, for example "commands/strings.md".
   std::string text;
 };
 
-// docs/commands.md and a page for each family of commands, written out of the command table.
+// Generates docs/commands.md and one page per command family from the command table.
 std::vector<DocsPage> commands_pages();
 
 }  // namespace kindred

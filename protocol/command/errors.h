@@ -6,7 +6,8 @@
 
 #include "protocol/command/command_spec.h"
 
-// Redis's error texts, as clients know and match them, for ReplyWriter::error.
+// Error texts for ReplyWriter::error(). Those that Redis also has must match it exactly, because
+// clients parse them.
 
 namespace kindred {
 
@@ -62,21 +63,21 @@ inline constexpr std::string_view kInvalidArgCount =
 
 }  // namespace error_text
 
-// "ERR unknown command 'FOO', with args beginning with: 'a' 'b' ": `args` as received, name first.
-// Each part is cut at its first NUL and at 128 bytes; CR and LF become spaces.
+// Returns "ERR unknown command 'FOO', with args beginning with: 'a' 'b' ". `args` starts with the
+// command name. Each part is truncated at a NUL or at 128 bytes, and CR and LF become spaces.
 std::string unknown_command_error(std::span<const std::string_view> args);
 
-// "ERR unknown subcommand 'X'. Try CONFIG HELP."
+// Returns an error such as "ERR unknown subcommand 'X'. Try CONFIG HELP."
 std::string unknown_subcommand_error(const CommandSpec& container, std::string_view subcommand);
 
-// "ERR unknown subcommand or wrong number of arguments for 'X'. Try ACL HELP.", of a subcommand
-// that takes one of several numbers of arguments.
+// Returns an error such as "ERR unknown subcommand or wrong number of arguments for 'X'. Try ACL
+// HELP." It is used for subcommands with variable arity.
 std::string subcommand_arity_error(const CommandSpec& container, std::string_view subcommand);
 
-// "ERR wrong number of arguments for 'config|get' command"
+// Returns an error such as "ERR wrong number of arguments for 'config|get' command".
 std::string arity_error(const CommandSpec& spec);
 
-// "ERR invalid expire time in 'set' command"
+// Returns an error such as "ERR invalid expire time in 'set' command".
 std::string invalid_expire_error(const CommandSpec& spec);
 
 }  // namespace kindred

@@ -24,7 +24,7 @@ std::vector<std::string_view> split_words(std::string_view text) {
   return words;
 }
 
-// A set of the names of the members that `members` has.
+// Writes the names of the flags in `members` as a RESP set.
 template <typename Enum>
 void write_flag_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter& writer) {
   std::vector<std::string> names;
@@ -51,8 +51,8 @@ void write_begin(int index, ReplyWriter& writer) {
   writer.integer(index);
 }
 
-// `last` is relative to the first key, unlike in the reply's own field. Where `limit` is 2 the keys
-// are half of what there is up to it; 0: all of it.
+// Writes a find_keys range. `last` is relative to the first key. A `limit` of 2 means that only
+// half of the arguments in the range are keys, and 0 means that all are.
 void write_key_range(int last, int stride, int limit, ReplyWriter& writer) {
   writer.bulk("find_keys");
   writer.map(2);
@@ -76,7 +76,7 @@ void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter
   write_key_range(last < 0 ? last : last - first, stride, 0, writer);
 }
 
-// Of a key behind a word.
+// Writes the key spec for a key that follows a keyword such as STORE.
 void write_named_key_spec(std::string_view word, const KeyPositions& keys, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
@@ -94,7 +94,7 @@ void write_named_key_spec(std::string_view word, const KeyPositions& keys, Reply
   write_key_range(0, 1, 0, writer);
 }
 
-// Of keys behind their number.
+// Writes the key spec for keys that follow a numkeys argument.
 void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
@@ -114,7 +114,7 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWrite
   writer.integer(keys.stride);
 }
 
-// Of keys behind STREAMS.
+// Writes the key spec for the keys that follow STREAMS.
 void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
@@ -376,7 +376,8 @@ void write_command_list(std::span<const std::string_view> args, ReplyWriter& wri
 
 namespace {
 
-// Writes how many keys a whole request has; null, with the error written, where that can't be told.
+// Writes the array header for a request's keys and returns its command. If the keys cannot be
+// determined, writes an error and returns null.
 const CommandSpec* begin_keys(std::span<const std::string_view> args, ReplyWriter& writer) {
   const CommandSpec* const spec = find_requested(args);
   if (spec == nullptr) {

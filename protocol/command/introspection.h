@@ -10,34 +10,35 @@
 #include "protocol/resp/number.h"
 #include "protocol/resp/writer.h"
 
-// The replies of COMMAND and its subcommands, and of every container's HELP, out of the table, in
-// the shapes of Redis 7.0. Source: https://redis.io/commands/command/.
+// Generates the replies to COMMAND and to HELP subcommands from the command table, in the format of
+// Redis 7.0. Source: https://redis.io/commands/command/.
 //
-// Each writes exactly one reply. `names` and `args` are what follows the subcommand's name; the
-// caller has checked the subcommand's own arity.
+// Each function writes exactly one reply. `names` and `args` are the arguments after the subcommand
+// name. The caller must have checked the arity.
 
 namespace kindred {
 
-// COMMAND.
+// Replies to COMMAND without arguments.
 void write_command_table(ReplyWriter& writer);
-// COMMAND COUNT.
 void write_command_count(ReplyWriter& writer);
-// COMMAND INFO [name ...]: all for none; null for a name that is unknown.
+// Replies to COMMAND INFO [name ...]. An empty list means all commands, and unknown names produce
+// null.
 void write_command_info(std::span<const std::string_view> names, ReplyWriter& writer);
-// COMMAND DOCS [name ...]: all for none; nothing for a name that is unknown.
+// Replies to COMMAND DOCS [name ...]. An empty list means all commands, and unknown names are
+// skipped.
 void write_command_docs(std::span<const std::string_view> names, ReplyWriter& writer);
-// COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>], or a syntax error.
+// Replies to COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>].
 void write_command_list(std::span<const std::string_view> args, ReplyWriter& writer);
-// COMMAND GETKEYS command [arg ...]: the keys of that request, or an error.
+// Replies to COMMAND GETKEYS command [arg ...].
 void write_command_getkeys(std::span<const std::string_view> args, ReplyWriter& writer);
 
-// COMMAND GETKEYSANDFLAGS command [arg ...]: the same, each with what is done to it.
+// Replies to COMMAND GETKEYSANDFLAGS command [arg ...].
 void write_command_getkeysandflags(std::span<const std::string_view> args, ReplyWriter& writer);
 
-// HELP of a container: its subcommands with their syntax and summary.
+// Replies to a command's HELP with the syntax and summary of each subcommand.
 void write_help(const CommandSpec& container, ReplyWriter& writer);
 
-// The place of the first key that XREAD or XREADGROUP names; their number, if there are none.
+// Returns the index of the first key of XREAD or XREADGROUP, or args.size() if there is none.
 template <typename Args>
 size_t place_of_streams(const Args& args) {
   for (size_t i = 1; i < args.size(); ++i) {
@@ -55,7 +56,8 @@ size_t place_of_streams(const Args& args) {
   return args.size();
 }
 
-// The key behind the last STORE or STOREDIST of GEORADIUS; 0: there is none.
+// Returns the index of the key after GEORADIUS's last STORE or STOREDIST option, or 0 if there is
+// none.
 template <typename Args>
 size_t index_of_stored_key(const KeyPositions& keys, const Args& args) {
   size_t found = 0;
@@ -67,8 +69,8 @@ size_t index_of_stored_key(const KeyPositions& keys, const Args& args) {
   return found;
 }
 
-// Calls visit(index) for the index of each key among the arguments, names included, of a request
-// that the command accepts.
+// Calls visit(index) for each key in `args`, which includes the command name and must satisfy the
+// arity.
 template <typename Args, typename Visit>
 void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
   const KeyPositions& keys = spec.keys;

@@ -7,14 +7,14 @@
 #include "protocol/command/command_spec.h"
 #include "protocol/command/introspection.h"
 
-// What a request does to which keys and channels: what rules of access are checked against.
+// Determines which keys and channels a request accesses, for ACL checks.
 
 namespace kindred {
 
-// What the command does to its (first) key with these arguments: "variable_flags" are looked into.
+// Returns the access flags of the first key. For SET and BITFIELD they depend on the arguments.
 KeyFlags key_flags_of(const CommandSpec& spec, std::span<const std::string_view> args);
 
-// Calls visit(index, KeyFlags) for each key among the arguments, names included.
+// Calls visit(index, KeyFlags) for each key in `args`, which includes the command name.
 template <typename Visit>
 void for_each_key_access(const CommandSpec& spec, std::span<const std::string_view> args,
                          Visit visit) {
@@ -45,7 +45,7 @@ void for_each_channel(const CommandSpec& spec, std::span<const std::string_view>
   }
 }
 
-// "keyspace", in any case; nothing where there is no such category.
+// Finds an ACL category by its case-insensitive name, such as "keyspace".
 std::optional<AclCategory> find_category(std::string_view name);
 
 }  // namespace kindred

@@ -9,7 +9,7 @@ struct Letter {
   uint32_t bit;
 };
 
-// In the order in which Redis prints them; A stands for those before K.
+// The flags in the order that Redis prints them. The alias A covers all flags before K.
 constexpr Letter kLetters[] = {{'g', event_class::kGeneric},  {'$', event_class::kString},
                                {'l', event_class::kList},     {'s', event_class::kSet},
                                {'h', event_class::kHash},     {'z', event_class::kSortedSet},

@@ -7,27 +7,27 @@
 
 namespace kindred {
 
-// What notify-keyspace-events asks for: bits of the classes that Redis names by letters. Classes
-// of what a node has none of (eviction, modules) are kept and have no effect.
+// The event classes of notify-keyspace-events, as bits. The eviction and module classes are
+// accepted but have no effect.
 // Source: https://redis.io/docs/manual/keyspace-notifications/
 namespace event_class {
-inline constexpr uint32_t kKeyspace = 1;     // K: by key, at __keyspace@0__:<key>
-inline constexpr uint32_t kKeyevent = 2;     // E: by event, at __keyevent@0__:<event>
-inline constexpr uint32_t kGeneric = 4;      // g: DEL, EXPIRE, RENAME ...
-inline constexpr uint32_t kString = 8;       // $
-inline constexpr uint32_t kList = 16;        // l
-inline constexpr uint32_t kSet = 32;         // s
-inline constexpr uint32_t kHash = 64;        // h
-inline constexpr uint32_t kSortedSet = 128;  // z
-inline constexpr uint32_t kExpired = 256;    // x
-inline constexpr uint32_t kStream = 1024;    // t
-inline constexpr uint32_t kKeyMiss = 4096;   // m
-inline constexpr uint32_t kNewKey = 8192;    // n
+inline constexpr uint32_t kKeyspace = 1;  // Flag K: publish to __keyspace@0__:<key>.
+inline constexpr uint32_t kKeyevent = 2;  // Flag E: publish to __keyevent@0__:<event>.
+inline constexpr uint32_t kGeneric = 4;  // Flag g: generic commands such as DEL.
+inline constexpr uint32_t kString = 8;  // Flag $: string commands.
+inline constexpr uint32_t kList = 16;  // Flag l: list commands.
+inline constexpr uint32_t kSet = 32;  // Flag s: set commands.
+inline constexpr uint32_t kHash = 64;  // Flag h: hash commands.
+inline constexpr uint32_t kSortedSet = 128;  // Flag z: sorted set commands.
+inline constexpr uint32_t kExpired = 256;  // Flag x: key expiry.
+inline constexpr uint32_t kStream = 1024;  // Flag t: stream commands.
+inline constexpr uint32_t kKeyMiss = 4096;  // Flag m: reads of missing keys.
+inline constexpr uint32_t kNewKey = 8192;  // Flag n: key creation.
 }  // namespace event_class
 
-// The classes of "KEA", "Kg$" and the like; nothing where a letter is none of Redis's.
+// Parses flags such as "KEA" or "Kg$". Returns nullopt if a flag is unknown.
 [[nodiscard]] std::optional<uint32_t> parse_event_classes(std::string_view letters);
-// As CONFIG GET shows them.
+// Formats the classes for CONFIG GET.
 [[nodiscard]] std::string event_classes_text(uint32_t classes);
 
 }  // namespace kindred

@@ -4,8 +4,8 @@
 
 namespace kindred {
 
-// Whether `name`, in any case, is a command of Redis 7.0 that has no meaning here, so that rules of
-// users who come from Redis may name it. Any thread.
+// Returns true if `name` (case-insensitive) is a Redis 7.0 command that does not apply to Kindred.
+// ACL rules may still name such commands, so that rules copied from Redis load. Thread-safe.
 [[nodiscard]] bool is_missing_command(std::string_view name);
 
 }  // namespace kindred

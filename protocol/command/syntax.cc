@@ -5,13 +5,12 @@
 
 #include "protocol/resp/ascii.h"
 
-// The grammar:
+// The grammar is:
 //   sequence := item*
 //   item     := TOKEN item-after-token? | name | '[' choice ']' | '<' choice '>'
 //   choice   := sequence ('|' sequence)*
-// A bracket that repeats what stands before it and ends in '...' makes that multiple; one that ends
-// in '...' otherwise is optional and multiple itself. A token takes the names that follow it in its
-// own sequence as its values: brackets of their own keep options apart.
+// "key [key ...]" is one repeatable argument. Any other bracket that ends in '...' is optional and
+// repeatable. The names that follow a token in the same sequence are that token's values.
 
 namespace kindred {
 
@@ -65,7 +64,7 @@ SyntaxArgument group(Type type, Arguments children) {
   return argument;
 }
 
-// One argument out of a sequence of them.
+// Wraps a sequence in a block argument, unless it has only one element.
 SyntaxArgument as_one(Arguments sequence) {
   return sequence.size() == 1 ? std::move(sequence.front())
                               : group(Type::kBlock, std::move(sequence));
@@ -131,21 +130,22 @@ class SyntaxParser {
       return pure;
     }
     const bool repeated = values.back().multiple;
-    // The token stands once before values that are repeated, so it belongs to a block around them.
+    // The token appears only once before repeated values, so attach it to a block around them.
     SyntaxArgument argument =
         repeated ? group(Type::kBlock, std::move(values)) : as_one(std::move(values));
     argument.token = token;
     return argument;
   }
 
-  // Whether the bracket at hand holds `arguments` again, followed by '...'.
+  // Returns true if the current bracket contains `arguments` again, followed by '...'.
   bool repeats(const Arguments& arguments) const {
     SyntaxParser ahead(*this);
     ahead.advance();
     return ahead.parse_sequence() == arguments && ahead.word_ == "...";
   }
 
-  // At '['. Appends to the sequence, or makes its end multiple.
+  // Parses a '[' group. It either appends an optional argument or marks the preceding arguments as
+  // repeatable.
   void parse_optional(Arguments& sequence) {
     for (size_t size = 1; size <= sequence.size(); ++size) {
       const auto start = sequence.end() - static_cast<std::ptrdiff_t>(size);
@@ -163,7 +163,7 @@ class SyntaxParser {
     sequence.back().optional = true;
   }
 
-  // At '[' or '<'; moves behind `closing`.
+  // Parses the alternatives from the current '[' or '<' through `closing`.
   SyntaxArgument parse_choice(std::string_view closing) {
     Arguments alternatives;
     bool multiple = false;

@@ -25,17 +25,18 @@ struct SyntaxArgument {
   std::string token;  // the literal word before the value, if there is one
   bool optional = false;
   bool multiple = false;
-  std::vector<SyntaxArgument> children;  // of kOneof and kBlock
+  std::vector<SyntaxArgument> children;  // The nested arguments of a kOneof or kBlock.
 
   bool operator==(const SyntaxArgument&) const = default;
 };
 
-std::string_view name_of(SyntaxArgument::Type type);  // "pure-token"
+std::string_view name_of(SyntaxArgument::Type type);  // For example, "pure-token".
 
-// Reads CommandSpec::syntax. What it can't read it leaves out; the table's syntaxes are tested.
+// Parses CommandSpec::syntax, ignoring anything malformed. A test checks that all entries of the
+// command table are valid.
 std::vector<SyntaxArgument> parse_syntax(std::string_view syntax);
 
-// Whether all of it can be read.
+// Returns true if the entire syntax string can be parsed.
 bool is_valid_syntax(std::string_view syntax);
 
 }  // namespace kindred

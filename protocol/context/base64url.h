@@ -6,18 +6,16 @@
 
 namespace kindred {
 
-/// Base64 with the alphabet that is safe in URLs and file names, without padding. Any thread.
-/// Source: RFC 4648, section 5.
+/// Encodes bytes as URL-safe base64 without padding (RFC 4648, section 5). Thread-safe.
 [[nodiscard]] std::string encode_base64url(std::string_view bytes);
 
-/// Bytes that a text of `text_size` characters stands for.
+/// Returns the decoded size of `text_size` characters.
 constexpr size_t base64url_decoded_size(size_t text_size) {
   return text_size * 3 / 4;
 }
 
-/// Writes base64url_decoded_size(text.size()) bytes to `to`. False for any text that
-/// encode_base64url() would not have made: a strange character, a padded text, an impossible
-/// length, or bits set in the last character that no byte has.
+/// Writes base64url_decoded_size(text.size()) bytes to `to`. Decoding is strict: it returns false
+/// for invalid characters, padding, an impossible length or non-zero trailing bits.
 [[nodiscard]] bool decode_base64url(std::string_view text, char* to);
 
 }  // namespace kindred

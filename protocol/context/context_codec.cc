@@ -29,7 +29,7 @@ constexpr size_t kContextBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
 // OpenSSL fails here only without memory or without SHA-256, and then no context can be trusted.
 void require_sha256(bool done) {
   if (!done) [[unlikely]] {
-    std::fprintf(stderr, "the crypto library failed at SHA-256\n");
+    std::fprintf(stderr, "OpenSSL failed to compute SHA-256\n");
     std::abort();
   }
 }
@@ -45,7 +45,8 @@ ClientContext within_limit(const ClientContext& context) {
   for (const CausalContext::Entry& entry : vector.first(entry_count)) {
     in_order = kept.covered.append_entry(entry) && in_order;
   }
-  for (const Dot& dot : dots.last(dot_count)) {  // the newest: among them the last write's own
+  // Keep the newest dots, which include that of the last write.
+  for (const Dot& dot : dots.last(dot_count)) {
     in_order = kept.covered.append_dot(dot) && in_order;
   }
   require(in_order, "a context's entries are in order");
@@ -72,7 +73,7 @@ class ContextCodec::Crypto {
   bool can_sign() const { return !signers_.empty(); }
   uint8_t signing_key_id() const { return signers_.front().key_id; }
 
-  /// False where no live key has this id.
+  /// Computes the authentication tag. Returns false if no current signing key has this id.
   bool tag(uint8_t key_id, std::string_view bytes, Tag* tag) {
     const auto signer = std::find_if(signers_.begin(), signers_.end(),
                                      [key_id](const Signer& s) { return s.key_id == key_id; });

@@ -15,43 +15,46 @@ namespace kindred {
 
 enum class ContextStatus : uint8_t {
   kOk = 0,
-  kMalformed,      // not a context's text, or of a format not known here
-  kUnknownTagKey,  // tagged by a key that is no longer, or not yet, live
-  kForged,         // the tag is wrong: altered, made up, or another cluster's
-  kOtherKey,       // a genuine context, of another key
+  kMalformed,  // The text is not a context, or has an unknown format.
+  kUnknownTagKey,  // The signing key is retired or not yet known to this node.
+  kForged,  // The signature is wrong: altered, forged or from another cluster.
+  kOtherKey,  // The context is valid but belongs to a different key.
 };
 
-/// First 128 bits of the SHA-256 of a key: what binds a context to it.
+/// The first 128 bits of a key's SHA-256, which bind a context to that key.
 using KeyDigest = std::array<uint8_t, 16>;
 
-/// What a context says without knowledge of its key (DCONTEXT).
+/// The contents of a context, decoded without knowing its key. Used by DCONTEXT.
 struct ContextDescription {
   KeyDigest key_digest{};
   ClientContext context;
 };
 
-/// Turns what a client covers into printable text and back. The text is authenticated: a keyed tag
-/// over cluster, key and entries is checked, in constant time, before anything in it is used.
-/// One codec a thread; it keeps the key schedules, so a call sets no key up anew. Made again when
-/// the cluster document changes.
+/// Converts a causal context, which records the versions that a client has seen, to and from
+/// printable text. The text carries an HMAC over the cluster id, key and entries, which is verified
+/// in constant time before use.
+/// Each thread has its own codec, which caches the HMAC state and is rebuilt when the cluster
+/// configuration changes.
 class ContextCodec {
  public:
-  /// The first of `tag_keys` signs, all are accepted. Without any, encode() must not be called
-  /// with what is not empty and decode() accepts the empty text alone.
+  /// The first of `tag_keys` signs new contexts, and all are accepted when verifying. Without any
+  /// keys, only the empty context can be encoded or decoded.
   ContextCodec(ClusterId cluster_id, std::span<const TagKey> tag_keys);
   ~ContextCodec();
   ContextCodec(ContextCodec&&) noexcept;
   ContextCodec& operator=(ContextCodec&&) noexcept;
 
-  /// The empty context is the empty text. Of more than kClientContextEntriesMax entries the rest
-  /// are left out, vector entries first: what a context leaves out stays as siblings.
+  /// Encodes a context. An empty context becomes an empty string. Entries beyond
+  /// kClientContextEntriesMax are dropped, version vector entries first. This is safe, because the
+  /// versions they covered remain as siblings.
   [[nodiscard]] std::string encode(std::string_view key, const ClientContext& context);
 
   /// `context` is unspecified unless the result is kOk.
   [[nodiscard]] ContextStatus decode(std::string_view key, std::string_view text,
                                      ClientContext* context);
 
-  /// Checks all but the key. The empty text is malformed here: it belongs to no key.
+  /// Decodes and verifies a context without checking which key it belongs to. An empty string is
+  /// malformed here.
   [[nodiscard]] ContextStatus describe(std::string_view text, ContextDescription* description);
 
  private:

@@ -20,7 +20,7 @@ const unsigned char* as_unsigned(std::string_view bytes) {
 // OpenSSL fails here only without memory, SHA-256 or its random source.
 void require_hmac(bool done) {
   if (!done) [[unlikely]] {
-    std::fprintf(stderr, "the crypto library failed at HMAC-SHA-256\n");
+    std::fprintf(stderr, "OpenSSL failed to compute HMAC-SHA-256\n");
     std::abort();
   }
 }

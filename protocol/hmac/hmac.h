@@ -10,8 +10,7 @@ struct evp_mac_ctx_st;
 
 namespace kindred {
 
-/// HMAC-SHA-256 under one key, which is set up once. One thread. Ends the process where the crypto
-/// library fails: then nothing can be trusted.
+/// Computes HMAC-SHA-256 with a fixed key. Aborts the process if OpenSSL fails. Not thread-safe.
 class Hmac {
  public:
   using Digest = std::array<uint8_t, 32>;
@@ -21,7 +20,7 @@ class Hmac {
   Hmac(Hmac&&) noexcept;
   Hmac& operator=(Hmac&&) noexcept;
 
-  /// Of the parts, one behind the other.
+  /// Returns the HMAC of the concatenated parts.
   Digest digest(std::initializer_list<std::string_view> parts);
 
  private:
@@ -31,15 +30,15 @@ class Hmac {
   std::unique_ptr<evp_mac_ctx_st, Release> context_;
 };
 
-/// As a key for another one.
+/// Views a digest as bytes, for example to use it as a derived key.
 inline std::string_view as_bytes(const Hmac::Digest& digest) {
   return {reinterpret_cast<const char*>(digest.data()), digest.size()};
 }
 
-/// In a time that does not tell where the two differ. Different sizes are told at once.
+/// Compares two strings in constant time. Only a difference in length returns early.
 [[nodiscard]] bool same_bytes(std::string_view a, std::string_view b);
 
-/// From the system's secure source.
+/// Fills `to` with cryptographically secure random bytes.
 void fill_random(char* to, size_t size);
 
 }  // namespace kindred

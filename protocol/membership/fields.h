@@ -12,9 +12,9 @@
 
 namespace kindred::membership_codec {
 
-/// Goes over the fields of a value in the order of their bytes. One list of fields, a function
-/// tell(io, value), both writes and reads a type; how a field lies in the bytes follows from its
-/// type. This one writes.
+/// Serializes membership messages. Each type has one function, `tell(io, value)`, that lists its
+/// fields in wire order and is used by both FieldWriter and FieldReader. A field's C++ type
+/// determines its encoding.
 class FieldWriter {
  public:
   static constexpr bool kReads = false;
@@ -28,9 +28,9 @@ class FieldWriter {
   void operator()(const Fields&... fields) {
     (field(fields), ...);
   }
-  /// A document that is always there; whole, with its own checksum.
+  /// Writes a non-null cluster configuration, including its own checksum.
   void document(const std::shared_ptr<const ClusterDocument>& document);
-  /// One that may be null.
+  /// Writes a cluster configuration that may be null.
   void optional_document(const std::shared_ptr<const ClusterDocument>& document);
   template <typename T>
   void list(const std::vector<T>& values, size_t /*bytes_min*/, size_t /*count_max*/) {
@@ -43,7 +43,7 @@ class FieldWriter {
   void choice(Enum value, Enum /*last*/) {
     bytes_.u8(static_cast<uint8_t>(value));
   }
-  /// What was read must be so.
+  /// Does nothing. FieldReader uses this call to validate its input.
   void require(bool /*is_so*/) {}
   ByteWriter& bytes() { return bytes_; }
 
@@ -63,7 +63,7 @@ class FieldWriter {
   ByteWriter& bytes_;
 };
 
-/// Reads. A field out of its bounds fails the reader.
+/// Deserializes the output of FieldWriter. An invalid field marks the ByteReader as failed.
 class FieldReader {
  public:
   static constexpr bool kReads = true;
@@ -79,7 +79,7 @@ class FieldReader {
   }
   void document(std::shared_ptr<const ClusterDocument>& document);
   void optional_document(std::shared_ptr<const ClusterDocument>& document);
-  /// Each value takes at least `bytes_min`.
+  /// Reads a list of at most `count_max` values, each encoded in at least `bytes_min` bytes.
   template <typename T>
   void list(std::vector<T>& values, size_t bytes_min, size_t count_max) {
     const size_t count = bytes_.count(bytes_min, count_max);
@@ -87,7 +87,7 @@ class FieldReader {
       field(values.emplace_back());
     }
   }
-  /// One of an enumeration from 0 to `last`.
+  /// Reads an enum value in the range from 0 to `last`.
   template <typename Enum>
   void choice(Enum& value, Enum last) {
     const uint8_t number = bytes_.u8();
@@ -117,7 +117,7 @@ class FieldReader {
   ByteReader& bytes_;
 };
 
-// What messages and the node record share.
+// The following field lists are shared by membership messages and the node record.
 
 template <typename Io>
 void tell(Io& io, typename Io::template Value<Address>& address) {

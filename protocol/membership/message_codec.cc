@@ -16,7 +16,7 @@ constexpr size_t kRumourBytes = 18;
 
 }  // namespace
 
-// Not in the unnamed namespace: they are found by their first argument's.
+// These overloads are outside the unnamed namespace so that argument-dependent lookup finds them.
 
 template <typename Io>
 void tell(Io& io, typename Io::template Value<Member>& member) {
@@ -61,7 +61,7 @@ void tell(Io& io, typename Io::template Value<Rumour>& rumour) {
   io.require(rumour.state != SwimState::kUnknown);
 }
 
-/// encoded_bytes() counts the same.
+/// Keep this field list consistent with encoded_bytes().
 template <typename Io>
 void tell(Io& io, typename Io::template Value<SwimMessage>& message) {
   io.choice(message.kind, SwimKind::kExchangeReply);
@@ -124,7 +124,7 @@ void tell(Io& io, typename Io::template Value<Refused>& refused) {
   io(refused.instance, refused.ballot, refused.promised);
 }
 
-/// Partitions as the distance from the one before, so that neighbours take a byte each.
+/// Partition numbers are delta-encoded, so that nearby partitions take one byte each.
 static void tell_partitions(FieldWriter& io, const std::vector<PartitionIndex>& partitions) {
   io.bytes().varint(partitions.size());
   PartitionIndex after = 0;
@@ -163,7 +163,8 @@ void tell(Io& io, typename Io::template Value<JoinReply>& reply) {
 
 namespace {
 
-/// On the wire a message's kind is its place in MembershipMessage, from 1: new ones go at the end.
+/// A message's kind on the wire is its 1-based index in MembershipMessage, so new kinds must be
+/// appended.
 constexpr size_t kKinds = std::variant_size_v<MembershipMessage>;
 
 template <size_t kIndex>

@@ -8,12 +8,12 @@
 
 namespace kindred {
 
-/// Replaces `out` by the bytes of `message`, the payload of a frame of kind membership: version,
-/// kind, sender, fields. The frame has the checksum. Any thread.
+/// Encodes `message` into `out` as the payload of a kMembership frame: version, kind, sender and
+/// fields. The frame provides the checksum. Thread-safe.
 void encode_membership(const MembershipMessage& message, std::string* out);
 
-/// Nothing where the bytes are no message that encode_membership() of this version writes. Reads no
-/// more than the bytes and allocates in proportion to them. Any thread.
+/// Decodes a membership message, or returns nullopt if it is malformed or has another version.
+/// Memory use is proportional to the input size. Thread-safe.
 [[nodiscard]] std::optional<MembershipMessage> decode_membership(std::string_view bytes);
 
 }  // namespace kindred

@@ -10,7 +10,7 @@ using namespace membership_codec;
 
 constexpr std::string_view kNodeRecordMagic = "KINDREDN";
 constexpr uint16_t kVersion = 2;
-constexpr uint16_t kVersionWithoutAcceptor = 1;  // can still be read
+constexpr uint16_t kVersionWithoutAcceptor = 1;  // An older format that is still readable.
 constexpr size_t kChecksumBytes = 8;
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 

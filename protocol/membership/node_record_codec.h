@@ -8,18 +8,18 @@
 
 namespace kindred {
 
-/// Replaces `out` by the bytes of `record` as they lie in the data directory: magic, version,
-/// fields, checksum. Any thread.
+/// Encodes `record` into `out` in its on-disk format: magic, version, fields and checksum.
+/// Thread-safe.
 void encode_node_record(const NodeRecord& record, std::string* out);
 
 enum class NodeRecordBytes : uint8_t {
   kValid,
-  kForeign,       // not such a record at all
+  kForeign,  // The bytes are not a node record.
   kVersionNewer,  // written by a later version of the program
-  kDamaged,       // cut off, checksum wrong, or fields that no encoder writes
+  kDamaged,  // The record is truncated, fails its checksum or has invalid fields.
 };
 
-/// `record` is unspecified unless the result is kValid. Any thread.
+/// Decodes a node record. `record` is unspecified unless the result is kValid. Thread-safe.
 [[nodiscard]] NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record);
 
 }  // namespace kindred

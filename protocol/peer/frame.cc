@@ -7,17 +7,18 @@ namespace kindred {
 
 namespace {
 
-// "KINDREDP" as it lies in the frame.
+// The ASCII string "KINDREDP" in little-endian order.
 constexpr uint64_t kMagic = 0x5044'4552'444e'494bULL;
-// The checksum is over all that follows it: one stretch of bytes with the payload.
+// The checksum covers everything after itself: the rest of the header and the payload.
 constexpr size_t kSummedFrom = kFrameSummedFrom;
 constexpr size_t kChecksumAt = 8;
 constexpr size_t kHeaderCheckAt = 32;
 
-// The check has this bit in all protocol versions, so that another version can be told from damage.
+// Every protocol version sets this bit in the header checksum, so a version mismatch can be
+// distinguished from corruption.
 constexpr uint64_t kIsCheck = uint64_t{1} << 63;
 
-/// Of the fields that say how the frame goes on.
+/// Computes the header checksum over the version, kind, flags, payload length and cluster id.
 uint64_t header_check(const char* frame) {
   return hash64({frame + kSummedFrom, kHeaderCheckAt - kSummedFrom}) | kIsCheck;
 }

@@ -9,41 +9,44 @@
 
 namespace kindred {
 
-/// What a frame between two nodes carries.
+/// The type of a frame sent between nodes. Most payloads are decoded by other modules.
 enum class FrameKind : uint8_t {
-  kHello = 1,   // who the sender is; first on each link. Payload opaque here
-  kMembership,  // liveness, founding, cluster documents. Payload opaque here
-  kData,        // a batch of Message, see MessageReader
-  kControl,     // questions between the nodes' servers. Payload opaque here
-  kPart,        // the next piece of a large frame, so that others pass between. Payload opaque here
-  kPublication,  // a NewsMessage. Payload opaque here
-  kChallenge,    // these three start a link where there is a cluster secret, see LinkHandshake
+  kHello = 1,  // Identifies the sender at the start of a link.
+  kMembership,  // Liveness, cluster formation and configuration messages.
+  kData,  // A batch of replication messages; see MessageReader.
+  kControl,  // Server-level queries between nodes, and their replies.
+  kPart,  // One chunk of a large frame. Other frames can be sent between chunks.
+  kPublication,  // A pub/sub message or other notification (`NewsMessage`).
+  /// kChallenge, kAnswer and kWelcome authenticate a link with the cluster secret; see
+  /// LinkHandshake.
+  kChallenge,
   kAnswer,
   kWelcome,
-  kPartsKept,     // "of the frame that you have begun I have so much already", see PartsMark
-  kPartsSkipped,  // in place of these parts
+  kPartsKept,  // The receiver already has a prefix of the current large frame; see `PartsMark`.
+  kPartsSkipped,  // The sender has skipped the prefix that kPartsKept reported.
 };
 
 /// The version of everything that nodes send to each other. Every frame header carries it, so nodes
 /// of different versions refuse each other at the first frame of a link.
 inline constexpr uint8_t kProtocolVersion = 3;
 inline constexpr size_t kFrameHeaderBytes = 48;
-/// Above the longest value that a client may send (proto-max-bulk-len), its key and its siblings.
+/// The payload limit leaves room for the largest client value (proto-max-bulk-len) with its key and
+/// siblings.
 inline constexpr uint32_t kFramePayloadBytesMax = 1U << 30;
 
-/// The cluster as the sender knows it.
+/// The identity of the sender's cluster.
 struct FrameOrigin {
-  ClusterId cluster_id = 0;  // 0: has none yet
+  ClusterId cluster_id = 0;  // 0 if the sender has not joined a cluster yet.
   uint32_t generation = 0;
   friend bool operator==(const FrameOrigin&, const FrameOrigin&) = default;
 };
 
 struct FrameHeader {
   FrameKind kind = FrameKind::kData;
-  uint16_t flags = 0;  // none is defined: must be 0
+  uint16_t flags = 0;  // Reserved. Must be 0.
   uint32_t payload_bytes = 0;
   FrameOrigin origin;
-  uint32_t message_count = 0;  // kData; else 0
+  uint32_t message_count = 0;  // The number of messages in a kData frame, otherwise 0.
   uint8_t version = kProtocolVersion;
 };
 
@@ -53,14 +56,15 @@ struct Frame {
   std::string_view payload;
 };
 
-/// Writes the header of a frame to `frame`, its first byte; the payload stands behind it already.
-/// `header.payload_bytes` says how long that is.
+/// Writes the header and checksum at `frame`. The `header.payload_bytes` bytes of payload must
+/// already be in place after the header.
 void seal_frame(const FrameHeader& header, char* frame);
-/// The same in two steps, for a frame in pieces. The checksum is hash64() from kFrameSummedFrom on.
+/// These two functions seal a frame that is not contiguous in memory. The checksum is the hash64()
+/// of all bytes from offset kFrameSummedFrom.
 void store_frame_header(const FrameHeader& header, char* frame);
 void store_frame_checksum(uint64_t checksum, char* frame);
 
-/// Replaces `out` by a frame around an opaque payload of at most kFramePayloadBytesMax bytes.
+/// Encodes a complete frame into `out`. The payload must not exceed kFramePayloadBytesMax.
 void encode_frame(FrameKind kind, const FrameOrigin& origin, std::string_view payload,
                   std::string* out);
 
@@ -70,30 +74,31 @@ enum class FrameError : uint8_t {
   kBadVersion,
   kBadKind,
   kBadFlags,
-  kBadHeader,  // damaged: its length can't be trusted
-  kTooLong,    // longer than the limit
+  kBadHeader,  // The header is corrupt, so its length cannot be trusted.
+  kTooLong,  // The payload exceeds the size limit.
   kBadChecksum,
-  kBadTag,          // forged, replayed, out of order, or of another link
-  kForeignCluster,  // a data frame of another cluster, or of a node that has none
+  kBadTag,  // The frame is forged, replayed, out of order or from another link.
+  kForeignCluster,  // The sender belongs to another cluster, or to none.
 };
 
-/// For the log.
+/// Describes the error for log messages.
 [[nodiscard]] std::string_view name_of(FrameError error);
 
-/// Checks all of a header that can be checked before the payload is there, first of all whether it
-/// is as it was sent: a damaged length would let a link wait for bytes that never come. `bytes`
-/// holds at least kFrameHeaderBytes.
+/// Parses and validates a header before its payload arrives. The header has its own checksum,
+/// because a corrupt length would leave the link waiting for bytes that never come. `bytes` must
+/// hold at least kFrameHeaderBytes.
 [[nodiscard]] FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
                                            FrameHeader* header);
 
-/// `frame` is header and payload, whole.
+/// Verifies the checksum of a complete frame, including its header.
 [[nodiscard]] bool frame_checksum_holds(std::string_view frame);
-/// The checksum that a frame says it has, and where the bytes begin that it is over.
+/// Returns the checksum stored in a header. It covers the bytes from offset kFrameSummedFrom.
 [[nodiscard]] uint64_t frame_checksum(std::string_view header_bytes);
 inline constexpr size_t kFrameSummedFrom = 16;
 
-/// Whether a node of that cluster (0: of none yet) must not take the frame. Hello and membership
-/// frames, and those of a link's beginning, come through: their readers judge them.
+/// Returns true if a node in `cluster_id` (0 for none yet) must reject the frame because of the
+/// sender's cluster. Hello, membership and handshake frames always pass, and their handlers check
+/// them.
 [[nodiscard]] bool is_foreign(const FrameHeader& header, ClusterId cluster_id);
 
 }  // namespace kindred

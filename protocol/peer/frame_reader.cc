@@ -36,7 +36,8 @@ std::span<char> FrameReader::writable(size_t min_bytes) {
   return {buffer_.get() + end_, capacity_ - end_};
 }
 
-// What the frame being received needs of the buffer, as far as it may be granted in advance.
+// Returns the capacity to reserve for the current frame, limited in proportion to the bytes
+// received so far.
 size_t FrameReader::wanted_capacity(size_t min_bytes) const {
   const size_t live = end_ - begin_;
   const size_t granted = live + std::max(kFrameGrowthBytesMin, 2 * live);

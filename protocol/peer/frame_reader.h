@@ -16,16 +16,16 @@ namespace kindred {
 enum class FrameStatus : uint8_t {
   kFrame,
   kNeedMore,
-  kError,  // error() says why; close the link
+  kError,  // The input is invalid and the link must be closed; see error().
 };
 
-/// Cuts a peer's bytes into verified frames; owns the receive buffer, copies no payload. The same
-/// bytes give the same frames and errors however they are cut into reads.
+/// Splits the byte stream from a peer into verified frames. It owns the receive buffer and returns
+/// payloads as views. Results do not depend on how the stream is divided into reads.
 ///
-/// Memory: the buffer never grows by more than max(64 KiB, twice the bytes received of the current
-/// frame) beyond these bytes and the room asked for, however long a payload is announced.
+/// A large announced length cannot force a large allocation. Beyond the space that the caller
+/// requests, the buffer reserves at most max(64 KiB, twice the bytes received).
 ///
-/// One owner, one thread.
+/// Not thread-safe.
 class FrameReader {
  public:
   explicit FrameReader(uint32_t payload_bytes_max = kFramePayloadBytesMax)
@@ -33,35 +33,36 @@ class FrameReader {
   FrameReader(const FrameReader&) = delete;
   FrameReader& operator=(const FrameReader&) = delete;
 
-  /// The cluster whose frames are taken; 0, as at the start: any cluster's, as a node that is about
-  /// to join one is sent data before it knows. Hello and membership frames come through whatever
-  /// their cluster. Their readers judge these.
+  /// Accepts only frames from this cluster, with the exceptions listed at is_foreign(). The initial
+  /// value of 0 accepts any cluster, because a joining node can receive data before it learns the
+  /// cluster id.
   void set_cluster(ClusterId cluster_id) { cluster_id_ = cluster_id; }
 
-  /// Payloads from now on may be so long.
+  /// Sets the payload size limit for subsequent frames.
   void set_payload_max(uint32_t bytes) { payload_bytes_max_ = bytes; }
-  /// From now on each frame is followed by its tag, which must be right.
+  /// Requires each subsequent frame to be followed by a valid authentication tag.
   void expect_tags(FrameMac mac) { mac_.emplace(std::move(mac)); }
 
-  /// Room for at least `min_bytes` bytes at the end of the buffer. Ends the life of all payloads.
+  /// Returns at least `min_bytes` of free space at the end of the buffer. Invalidates all payload
+  /// views.
   [[nodiscard]] std::span<char> writable(size_t min_bytes);
-  /// Says that the first `size` bytes of the last writable() were filled.
+  /// Marks the first `size` bytes of the last writable() span as received.
   void commit(size_t size);
 
-  /// The next frame. Its payload lives until the next writable() or shrink_idle(). After kError it
-  /// answers the same for ever.
+  /// Reads the next frame. Its payload is valid until the next writable() or shrink_idle(). kError
+  /// is permanent.
   [[nodiscard]] FrameStatus next(Frame* frame);
   FrameError error() const { return error_; }
   /// Describes error() for the log.
   std::string error_text() const;
 
-  /// Whether the frame being received has a length that was checked.
+  /// Returns true if the header of the incomplete frame has been received and verified.
   bool knows_length() const { return frame_bytes_ > 0; }
   /// Bytes received and not yet handed out.
   size_t buffered_bytes() const { return end_ - begin_; }
   size_t capacity_bytes() const { return capacity_; }
 
-  /// Frees the memory beyond `retain_bytes` if nothing is buffered. Ends the life of all payloads.
+  /// Frees the buffer if it is empty and larger than `retain_bytes`. Invalidates all payload views.
   void shrink_idle(size_t retain_bytes = 0);
 
  private:
@@ -74,8 +75,8 @@ class FrameReader {
   size_t capacity_ = 0;
   size_t begin_ = 0;        // start of the frame being received
   size_t end_ = 0;          // end of the received bytes
-  size_t frame_bytes_ = 0;  // of the frame at begin_, once its header was read
-  FrameHeader header_;      // likewise
+  size_t frame_bytes_ = 0;  // The size of the frame at begin_, or 0 until its header has been read.
+  FrameHeader header_;  // The header of the frame at begin_.
   std::optional<FrameMac> mac_;
   FrameError error_ = FrameError::kNone;
 };

@@ -12,44 +12,45 @@
 
 namespace kindred {
 
-/// A frame above this goes in parts of this size, and others pass between them. One that holds more
-/// than a message never grows beyond.
+/// Larger frames are sent in parts of this size, so that other frames can be interleaved. A frame
+/// with several messages never exceeds this size.
 inline constexpr size_t kPartBytes = size_t{256} << 10;
 
-/// A frame that is too large to be copied for each peer and thread: they share its pieces, which
-/// don't change. Whoever sends it fills in the checksum (PartQueue).
+/// A frame that is too large to copy for each peer. Its immutable pieces are shared between
+/// threads. The sender (`PartQueue`) fills in the checksum.
 struct LargeFrame {
-  std::string begin;        // the header at least, and at most kPartBytes; empty: there is no frame
-  std::vector<Value> rest;  // owned
-  MessageId id = 0;         // of its message; 0 where it has none
-  uint64_t key_hash = 0;    // of the record in it, where others are to be told that it moves
+  std::string begin;  // The header and initial bytes, up to kPartBytes. Empty if there is no frame.
+  std::vector<Value> rest;  // The remaining pieces, which own their bytes.
+  MessageId id = 0;  // The id of the frame's message, or 0 for none.
+  /// The key hash of the record in the frame, set if the transfer's progress should be reported.
+  uint64_t key_hash = 0;
 
   size_t size() const;
-  /// The bytes from `at` on, as far as they lie in one piece.
+  /// Returns the bytes from offset `at` to the end of the piece that contains it.
   std::string_view from(size_t at) const;
 };
 
-/// A place in a large frame: the payload of kPartsKept and kPartsSkipped.
+/// An offset at which to resume a large frame. It is the payload of kPartsKept and kPartsSkipped.
 struct PartsMark {
-  uint64_t checksum = 0;  // the frame's
-  uint64_t bytes = 0;     // from its header's first on
+  uint64_t checksum = 0;  // The checksum, which identifies the frame.
+  uint64_t bytes = 0;  // The offset from the start of the frame header.
 };
-/// Replaces `out` by such a frame.
+/// Encodes a kPartsKept or kPartsSkipped frame into `out`.
 void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
                        std::string* out);
 [[nodiscard]] bool decode_parts_mark(std::string_view payload, PartsMark* mark);
 
-/// A data frame with this message alone. Large values and records are not copied where they lie in
-/// blocks.
+/// Builds a data frame for a single message. Large values and records in a ByteBlock are shared,
+/// not copied.
 [[nodiscard]] LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin);
-/// One of another kind, whose payload is `begin` and then `rest`, which is owned.
+/// Builds a frame whose payload is `begin` followed by `rest`. `rest` must own its bytes.
 [[nodiscard]] LargeFrame large_frame_of(FrameKind kind, const FrameOrigin& origin,
                                         std::string_view begin, const Value& rest);
-/// Of a frame's bytes, which are owned.
+/// Wraps an already encoded frame, which must own its bytes.
 [[nodiscard]] LargeFrame large_frame_of(const Value& frame);
 
-/// The id that the first message of a data frame carries, of which `begin` may be the first bytes
-/// only; 0 where they are too few, or the frame is of another kind.
+/// Returns the id of the first message, given the start of a frame. Returns 0 if `begin` is too
+/// short or is not a data frame.
 [[nodiscard]] MessageId first_message_id(std::string_view begin);
 
 }  // namespace kindred

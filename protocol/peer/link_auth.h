@@ -10,9 +10,9 @@
 
 namespace kindred {
 
-/// Authenticates the frames of one link in one direction: each is followed by a tag over its place
-/// in the sequence and its bytes, so that none can be forged, left out, repeated or put elsewhere.
-/// Both ends count for themselves. One owner, one thread.
+/// Authenticates one direction of a peer link. Each frame is followed by an HMAC of its sequence
+/// number and bytes, so frames cannot be forged, dropped, replayed or reordered. Each end keeps its
+/// own sequence counter. Not thread-safe.
 class FrameMac {
  public:
   static constexpr size_t kTagBytes = 16;
@@ -20,9 +20,9 @@ class FrameMac {
 
   explicit FrameMac(std::string_view key) : hmac_(key) {}
 
-  /// The tag of the next frame.
+  /// Returns the authentication tag for the next outgoing frame.
   Tag next_tag(std::string_view frame);
-  /// Whether it is that. After a false one the link is to be closed.
+  /// Verifies the tag of the next incoming frame. If it fails, the link must be closed.
   [[nodiscard]] bool accepts_next(std::string_view frame, std::string_view tag);
 
  private:
@@ -30,33 +30,33 @@ class FrameMac {
   uint64_t sequence_ = 0;
 };
 
-/// How two nodes that share a secret prove it to each other at the start of a link:
+/// Mutual authentication with the cluster secret at the start of a link:
 ///
-///     who was dialled   challenge: a nonce                      ->
-///                    <- answer: a nonce, and proof              who dials
-///                       welcome: proof                          ->
+///   1. The accepting node sends a challenge with its nonce.
+///   2. The connecting node sends an answer with its nonce and its proof.
+///   3. The accepting node sends a welcome with its proof.
 ///
-/// Keys come from the secret and both nonces, so that nothing of another link is good here, and
-/// each proof says whose it is, so that it can't be sent back. Frames follow once both are proven.
-/// One owner, one thread.
+/// Keys are derived from the secret and both nonces, which prevents replay on another link. Each
+/// proof includes the sender's role, which prevents reflection. Not thread-safe.
 class LinkHandshake {
  public:
   explicit LinkHandshake(std::string_view secret);
 
-  // Who was dialled.
+  // The accepting node calls challenge() and then welcome().
   std::string challenge() const;
-  /// The welcome; nothing where the answer is no good.
+  /// Verifies the answer and returns the welcome message, or nullopt if the answer is invalid.
   std::optional<std::string> welcome(std::string_view answer);
 
-  // Who dials.
-  /// The answer; nothing where the challenge is malformed.
+  // The connecting node calls answer() and then accepts().
+  /// Returns the answer to a challenge, or nullopt if the challenge is malformed.
   std::optional<std::string> answer(std::string_view challenge);
   [[nodiscard]] bool accepts(std::string_view welcome);
 
-  /// For the frames from who dials. Only once the other side is proven.
+  /// Returns the authenticator for frames sent by the connecting node. Call it only after the peer
+  /// is verified.
   FrameMac frame_mac() const;
 
-  /// No payload of it is longer.
+  /// The maximum size of a handshake message.
   static constexpr size_t kPayloadBytesMax = 128;
 
  private:
@@ -68,7 +68,7 @@ class LinkHandshake {
 
   Hmac secret_;
   Nonce own_{};
-  std::optional<Hmac::Digest> key_;  // of this link, once both nonces are known
+  std::optional<Hmac::Digest> key_;  // The link key, set once both nonces are known.
 };
 
 }  // namespace kindred

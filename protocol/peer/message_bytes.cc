@@ -12,11 +12,11 @@ namespace kindred {
 
 namespace {
 
-// Above the sum of any message's fields of fixed size.
+// An upper bound on the total size of any message's fixed-size fields.
 constexpr size_t kMessageFixedBytesMax = 128;
 constexpr size_t kLengthBytesMax = kVarintBytesMax;
 
-// Committed, and how far clean is above it, which usually is nothing.
+// Writes the committed reap round, then the clean round as a delta, which is usually 0.
 char* store_rounds(char* to, const Rounds& rounds) {
   require(rounds.clean >= rounds.committed, "what is clean is so for what was agreed");
   return store_varint(store_varint(to, rounds.committed), rounds.clean - rounds.committed);
@@ -38,7 +38,8 @@ char* store_entries(char* to, std::span<const RangeEntry> entries) {
   return to;
 }
 
-// One overload of each a message type: its kind, the room for what is not of fixed size, its body.
+// Each message type has three overloads: kind_of(), variable_bytes() to bound its variable-size
+// fields, and store_body().
 
 constexpr MessageKind kind_of(const Replicate&) {
   return MessageKind::kReplicate;
@@ -223,7 +224,7 @@ constexpr MessageKind kind_of(const TreeFetch&) {
 size_t variable_bytes(const TreeFetch& message) {
   return kLengthBytesMax * (message.nodes.size() + 1);
 }
-// Nodes as differences to the one before.
+// The Merkle tree node indexes are delta-encoded.
 char* store_body(char* to, const TreeFetch& message) {
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);

@@ -7,7 +7,8 @@
 
 namespace kindred {
 
-/// A message in a data frame: kind (a byte), length of the body (four), body.
+/// The type of a message in a data frame. Each message is encoded as its kind (1 byte), body length
+/// (4 bytes) and body.
 enum class MessageKind : uint8_t {
   kReplicate = 1,
   kReplicateAck = 2,
@@ -33,8 +34,8 @@ enum class MessageKind : uint8_t {
 inline constexpr size_t kMessageHeaderBytes = 5;
 inline constexpr size_t kMessageLengthAt = 1;
 
-/// Entries that a FetchRangeReply holds at most, and replicas that an outcome reports on: so that
-/// reading a message takes memory in proportion to its bytes. More can't be sent.
+/// Limits on the lists in a message, which bound the memory needed to decode it. Messages that
+/// exceed them cannot be sent.
 inline constexpr size_t kRangeEntriesMax = size_t{1} << 20;
 inline constexpr size_t kReplicaReportsMax = 256;
 inline constexpr size_t kTreeNodesMax = 4096;
@@ -45,7 +46,7 @@ inline constexpr size_t kRoundActorsMax = 256;
 /// Bits of the flag bytes of a Replicate and of a Fetch.
 namespace replicate_flag {
 inline constexpr uint8_t kRepair = 1;
-inline constexpr uint8_t kHint = 2;  // the target's id follows
+inline constexpr uint8_t kHint = 2;  // The id of the hint's target node follows.
 inline constexpr uint8_t kAll = 3;
 }  // namespace replicate_flag
 namespace fetch_flag {
@@ -73,11 +74,11 @@ inline constexpr uint8_t kAll = 7;
 /// False for a message with more elements than the format allows.
 [[nodiscard]] bool can_be_sent(const Message& message);
 
-/// Room that store_message() needs at most.
+/// Returns an upper bound on the bytes that store_message() writes.
 [[nodiscard]] size_t message_bytes_max(const Message& message);
 
-/// Writes header and body to `to`; returns their end. A PassOn must have its operation, a
-/// PassOnReply its outcome where it is kDone: the process ends otherwise.
+/// Writes the message to `to` and returns the end pointer. Aborts if a `PassOn` has no operation,
+/// or a `PassOnReply` with status kDone has no outcome.
 char* store_message(char* to, const Message& message);
 
 }  // namespace kindred

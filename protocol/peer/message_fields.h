@@ -4,7 +4,7 @@
 #include "protocol/record/left_out.h"
 #include "replication/ports/messages.h"
 
-// Fields that many messages have. What is malformed fails the reader.
+// Codecs for fields that many peer messages share. Malformed input marks the ByteReader as failed.
 
 namespace kindred {
 

@@ -1,4 +1,4 @@
-// What a message may hold at most.
+// Checks outgoing messages against the protocol's limits on list sizes.
 
 #include "protocol/peer/message_bytes.h"
 

@@ -256,7 +256,8 @@ bool MessageReader::read_round_call(ByteReader& body) {
     item.key = key_of(body.sized());
     item.digest = body.u64();
     item.is_drop = body.boolean();
-    // Of which layer they are is told by the epoch.
+    // Check only the key's slot range. Its ring layer depends on the epoch, which the
+    // receiver checks.
     if (body.ok() && partitions_.first_layer(item.key.partition) !=
                          message.partition % partitions_.slot_partitions()) {
       return false;

@@ -11,12 +11,12 @@
 
 namespace kindred {
 
-/// Reads the messages of a data frame one after the other, without a copy: keys, values and records
-/// are views of the frame's payload. What a Message points to (operation, outcome, entries) is kept
-/// in the reader and used again for the next. One owner, one thread.
+/// Decodes the messages of a data frame without copying: keys, values and records are views of the
+/// payload. The reader owns the operation, outcome and entries that a Message points to, and reuses
+/// them for the next message. Not thread-safe.
 class MessageReader {
  public:
-  /// `partitions`: of the cluster's ring, from which keys' partitions follow.
+  /// `partitions` maps each decoded key to its partition.
   explicit MessageReader(KeyPartitions partitions) : partitions_(std::move(partitions)) {}
   MessageReader(const MessageReader&) = delete;
   MessageReader& operator=(const MessageReader&) = delete;
@@ -24,15 +24,15 @@ class MessageReader {
   const KeyPartitions& partitions() const { return partitions_; }
   void set_partitions(const KeyPartitions& partitions) { partitions_ = partitions; }
 
-  /// Begins with a frame of kind kData, whose payload must live while it is read.
+  /// Starts reading a kData frame. Its payload must stay valid while it is read.
   void start(const Frame& frame);
 
-  /// The next message; good until the next call, as long as the payload lives. Null at the end of
-  /// the frame and where it is malformed: then failed() is true, and the link is to be closed.
+  /// Returns the next message, which is valid until the next call. Returns null at the end of the
+  /// frame or on malformed input. In the latter case failed() is true and the link must be closed.
   [[nodiscard]] const Message* next();
   bool failed() const { return failed_; }
 
-  /// Ends the life of the last message, which may keep a large frame in memory. next() does this at
+  /// Releases the last message, which may be keeping a large frame in memory. next() does this at
   /// the end of a frame.
   void release();
 
@@ -60,7 +60,8 @@ class MessageReader {
   bool read_await(ByteReader& body);
   [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body);
   KeyRef key_of(std::string_view key) const;
-  /// The sender may know of more layers than this node.
+  /// Accepts any possible partition index, because the sender may know of ring layers that
+  /// this node does not.
   bool is_partition(uint16_t partition) const {
     return partition < partitions_.slot_partitions() * layers_max(partitions_.slot_partitions());
   }

@@ -1,4 +1,4 @@
-// Messages by which copies find out where they differ.
+// Decodes the anti-entropy messages that replicas use to find their differences.
 
 #include "protocol/peer/message_bytes.h"
 #include "protocol/peer/message_fields.h"

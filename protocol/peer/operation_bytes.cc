@@ -14,10 +14,11 @@ namespace {
 constexpr size_t kScalarBytesMax = 64;
 // A replica's report has a node id, flags and the length of its state.
 constexpr size_t kReportBytes = 8 + 1 + 4;
-// Contexts between nodes are as long as they are: limits bind clients only. The input bounds them.
+// The limit on context entries applies only to clients. Between nodes, the message size is the only
+// bound.
 constexpr size_t kNoLimit = SIZE_MAX;
 
-// A state after its length: four bytes that are filled in when the state stands.
+// Writes a key's state with a four-byte length prefix, which is filled in afterwards.
 char* store_sized_state(char* to, const State& state) {
   char* const begin = to + sizeof(uint32_t);
   char* const end = state.never_written() ? begin : store_state(begin, state);

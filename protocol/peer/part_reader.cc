@@ -7,12 +7,13 @@
 
 namespace kindred {
 
-// A block begins with kHeadRoomBytes of nothing: a value that was passed on becomes a record there.
+// The block starts with kHeadRoomBytes of spare space, so that a forwarded value can become a
+// record in place.
 Frame frame_in(ByteBlock& assembled) {
   const std::string_view bytes(assembled.data() + kHeadRoomBytes,
                                assembled.size() - kHeadRoomBytes);
   Frame frame;
-  // It was read before the first part was taken.
+  // The header was validated when the first part arrived.
   static_cast<void>(read_frame_header(bytes, kFramePayloadBytesMax, &frame.header));
   frame.payload = bytes.substr(kFrameHeaderBytes);
   return frame;
@@ -71,8 +72,8 @@ boost::intrusive_ptr<ByteBlock> PartReader::take() {
   return std::move(frame_);
 }
 
-// A record begins with its checksum and its dots, so its first part tells it from all others. That
-// of a client's value does not.
+// Only records can be resumed, because their leading checksum and dots identify them. A prefix of a
+// raw client value does not identify the value.
 KeptParts PartReader::interrupt() {
   if (frame_ == nullptr || kept_.bytes > received_bytes_) {
     return std::exchange(kept_, {});
@@ -102,7 +103,8 @@ std::optional<PartsMark> PartReader::recognise(KeptParts* kept) {
   return PartsMark{frame_checksum({bytes_of(*frame_), kFrameHeaderBytes}), kept_.bytes};
 }
 
-// What was kept is summed up with the rest: were it of another record, the frame would be refused.
+// The kept bytes are included in the checksum, so the frame is rejected if they came from another
+// record.
 bool PartReader::skip_to(const PartsMark& mark) {
   if (kept_.frame == nullptr || frame_ == nullptr || mark.bytes != kept_.bytes ||
       mark.bytes <= received_bytes_ ||

@@ -13,44 +13,44 @@
 
 namespace kindred {
 
-/// The frame that PartReader::take() gave.
+/// Returns the frame in a block obtained from PartReader::take().
 [[nodiscard]] Frame frame_in(ByteBlock& assembled);
 
-/// What has come of a frame with a record, when its link ended. The record is sent again, as a
-/// hint or a repair, in a frame that differs in its first part alone.
+/// The received prefix of a large frame whose link closed. When a hint or repair resends the
+/// record, the new frame differs only in its first part, so the transfer can resume.
 struct KeptParts {
-  boost::intrusive_ptr<ByteBlock> frame;  // null: nothing
+  boost::intrusive_ptr<ByteBlock> frame;  // Null if nothing was kept.
   size_t bytes = 0;
   size_t first_part_bytes = 0;
 };
 
-/// Assembles a large frame from its parts. What it costs is spread over them: no step copies or
-/// checks more than a part, and the assembled frame can be handed on without a copy. Parts come in
-/// verified frames, so the length in the first is as it was sent, and memory is taken for all of it
-/// at once: the system gives it as it is written to. One thread.
+/// Reassembles a large frame. Parts are copied and checksummed as they arrive, and the result is
+/// returned without another copy. Parts arrive in verified frames, so the announced length is
+/// trusted and allocated at once. Not thread-safe.
 class PartReader {
  public:
-  /// As FrameReader's.
+  /// Sets the cluster whose frames are accepted; see FrameReader::set_cluster().
   void set_cluster(ClusterId cluster_id) { cluster_id_ = cluster_id; }
 
-  /// Takes the payload of the next part. kFrame: the frame is complete, take() it. After kError,
-  /// for which error() has the reason, close the link.
+  /// Adds the next part. On kFrame, call take() to get the complete frame. On kError, close the
+  /// link; error() gives the reason.
   [[nodiscard]] FrameStatus add(std::string_view part);
   FrameError error() const { return error_; }
 
-  /// The assembled frame, header included, once.
+  /// Transfers ownership of the assembled frame, including its header.
   [[nodiscard]] boost::intrusive_ptr<ByteBlock> take();
 
-  /// Of the frame's message, where one has begun that has any; else 0.
+  /// Returns the message id of the frame being assembled, or 0 if there is none.
   MessageId id() const { return id_; }
   bool has_begun() const { return received_bytes_ > 0; }
 
-  /// The link has ended: what is worth keeping.
+  /// Called when the link closes. Returns the received prefix if the transfer can be resumed later.
   [[nodiscard]] KeptParts interrupt();
-  /// After each part. Where the frame shows to be of the same record as `*kept`, takes that over
-  /// and returns how far the sender may skip.
+  /// Call this after each part. If the frame carries the same record as `*kept`, takes ownership of
+  /// `*kept` and returns the offset that the sender may skip to.
   [[nodiscard]] std::optional<PartsMark> recognise(KeptParts* kept);
-  /// The sender did. False where that is not what it was told: close the link.
+  /// Continues at the offset that the sender skipped to. Returns false if it is not the offset that
+  /// recognise() offered, in which case the link must be closed.
   [[nodiscard]] bool skip_to(const PartsMark& mark);
 
  private:
@@ -63,7 +63,7 @@ class PartReader {
   size_t received_bytes_ = 0;
   size_t parts_ = 0;
   size_t first_part_bytes_ = 0;
-  KeptParts kept_;  // of the same record, further on
+  KeptParts kept_;  // A longer prefix of the same record from an interrupted transfer.
   HashStream hash_;
   MessageId id_ = 0;
   FrameError error_ = FrameError::kNone;

@@ -1,4 +1,4 @@
-# Redis's payloads and files. liblzf comes without a description for pkg-config or CMake.
+# Codecs for DUMP payloads and RDB files. liblzf has no pkg-config or CMake package file.
 find_library(KINDRED_LZF lzf REQUIRED)
 kindred_room(kindred_rdb
   WARM crc64.cc

@@ -11,21 +11,21 @@
 
 namespace kindred::rdb {
 
-/// What a key holds, whatever the encoding it came in.
+/// A decoded value, independent of its RDB encoding.
 struct Contents {
   uint8_t type = kTypeString;
-  std::string_view string;  // where it lay in the payload as it is; borrows that
-  std::string unpacked;     // else
-  ItemWriter items;         // of a collection, as StringQuestion::What::kContents tells them
+  std::string_view string;  // A string that was stored verbatim. It points into the payload.
+  std::string unpacked;  // A string that was compressed or encoded as an integer.
+  ItemWriter items;  // A collection's items, in the format of `StringQuestion::What::kContents`.
 };
 
-/// What may come out of a payload. A small one can tell of very much.
+/// Limits the decoded size of a payload, because a small payload can expand enormously.
 class Budget {
  public:
   Budget(uint64_t bytes_max, size_t elements_max)
       : bytes_left_(bytes_max), elements_left_(elements_max) {}
 
-  /// False with the reader's flaw set where that is more than is left.
+  /// Deducts `bytes` from the budget. If too little is left, fails the reader and returns false.
   [[nodiscard]] bool take_bytes(uint64_t bytes, FieldReader& fields) {
     return take(bytes, &bytes_left_, Flaw::kTooLong, fields);
   }

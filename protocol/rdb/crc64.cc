@@ -14,7 +14,8 @@ constexpr size_t kStride = sizeof(uint64_t);
 
 using Tables = std::array<std::array<uint64_t, 256>, kStride>;
 
-/// Table n tells what a byte does to the sum when n more follow it: so eight are taken at once.
+/// Builds the slicing-by-8 tables. Table n holds the CRC of a byte that is followed by n zero
+/// bytes.
 constexpr Tables make_tables() {
   Tables tables{};
   for (uint64_t byte = 0; byte < 256; ++byte) {

@@ -5,8 +5,8 @@
 
 namespace kindred::rdb {
 
-/// The checksum of Redis's payloads and files: CRC-64 with Jones's polynomial, reflected, from 0
-/// on. `crc`: of what stood before. Any thread.
+/// Computes the checksum of DUMP payloads and RDB files: reflected CRC-64 with the Jones
+/// polynomial. `crc` is the checksum of the preceding bytes, or 0 at the start. Thread-safe.
 [[nodiscard]] uint64_t crc64(uint64_t crc, std::string_view bytes);
 
 }  // namespace kindred::rdb

@@ -12,7 +12,7 @@ namespace {
 constexpr uint8_t kFourBytesMark = 0x80;
 constexpr uint8_t kEightBytesMark = 0x81;
 
-/// Three bytes of LZF stand for 264 at most.
+/// The maximum LZF expansion ratio: three input bytes produce at most 264 output bytes.
 constexpr uint64_t kUnpackedOfPackedMax = 88;
 
 template <typename T>

@@ -8,43 +8,47 @@
 
 #include "protocol/record/bytes.h"
 
-// Lengths and strings, of which payloads and files are made. Source: rdb.c of Redis 7.0.15.
+// The length and string encodings of DUMP payloads and RDB files. Source: rdb.c of Redis 7.0.15.
 
 namespace kindred::rdb {
 
-/// The first byte of a length tells its form, or that an encoded string follows.
+/// The first byte of an RDB length. It selects the length's width or marks a specially encoded
+/// string.
 struct LengthHead {
   enum class Form : uint8_t { kShort, kTwoBytes, kFourBytes, kEightBytes, kEncoded, kUnknown };
 
   explicit LengthHead(uint8_t byte);
 
   Form form;
-  uint8_t low_bits;  // of kShort and kTwoBytes; of kEncoded a StringEncoding
+  uint8_t low_bits;  // Length bits for kShort and kTwoBytes, or a StringEncoding for kEncoded.
 };
 enum class StringEncoding : uint8_t { kInteger8 = 0, kInteger16 = 1, kInteger32 = 2, kLzf = 3 };
 
-/// What is wrong with a payload, or that it takes more than it may.
+/// The reason why a payload was rejected.
 enum class Flaw : uint8_t { kNone, kMalformed, kTooLong, kTooManyElements, kUnknownType };
 
-/// Reads fields out of hostile bytes. After the first flaw every read gives zero or nothing.
+/// Reads RDB fields from untrusted input. After the first error, every read returns zero or an
+/// empty value.
 class FieldReader {
  public:
-  /// `unpacked_max`: so many bytes may come out of compressed strings in all.
+  /// `unpacked_max` limits the total decompressed size of all strings.
   FieldReader(std::string_view bytes, uint64_t unpacked_max)
       : reader_(bytes), unpacked_left_(unpacked_max) {}
 
   Flaw flaw() const { return flaw_ != Flaw::kNone || reader_.ok() ? flaw_ : Flaw::kMalformed; }
   bool ok() const { return flaw() == Flaw::kNone; }
-  /// All was read and nothing is wrong.
+  /// Returns true if all input was consumed without error.
   bool complete() const { return ok() && reader_.complete(); }
   void fail(Flaw flaw);
 
   uint64_t length();
-  /// How many parts follow, each at least a byte long.
+  /// Reads an element count, and fails if it exceeds the number of remaining bytes.
   uint64_t count();
-  /// Integers as text. Borrows the input, or this until the next string.
+  /// Reads a string, converting encoded integers to text. The view may be invalidated by the next
+  /// string().
   std::string_view string();
-  /// The last string, where it did not lie in the input as it is. It is no longer good there.
+  /// Moves out the last string, if it was decompressed or converted from an integer. Invalidates
+  /// its view.
   std::string take_string() { return std::move(room_); }
   ByteReader& bytes() { return reader_; }
 
@@ -54,7 +58,7 @@ class FieldReader {
 
   ByteReader reader_;
   uint64_t unpacked_left_;
-  std::string room_;  // what did not lie in the input as it is
+  std::string room_;  // The buffer for decompressed strings and formatted integers.
   Flaw flaw_ = Flaw::kNone;
 };
 

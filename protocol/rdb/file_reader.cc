@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kBufferBytes = 1 << 20;
 
-/// Bytes that are no value's type.
+/// RDB opcodes, which appear in place of a value type.
 enum class Mark : uint8_t {
   kSlotInfo = 244,
   kFunction = 245,
@@ -33,7 +33,7 @@ enum class Mark : uint8_t {
 constexpr uint16_t kVersionOfChecksum = 5;
 constexpr uint64_t kNameBytesMax = 512ULL << 20;
 
-/// What comes next of a module's value.
+/// The type of the next field in a Redis module's value.
 enum class ModulePart : uint8_t { kEnd, kSigned, kUnsigned, kFloat, kDouble, kString };
 
 }  // namespace
@@ -73,7 +73,7 @@ FileReader::Next FileReader::next(FileKey* key) {
 }
 
 void FileReader::read_head() {
-  constexpr size_t kHeadBytes = 9;  // a name, and the version in the digits that are left
+  constexpr size_t kHeadBytes = 9;  // "REDIS" or "VALKEY", followed by the version digits.
   std::string head;
   keep(&head, kHeadBytes);
   skip(kHeadBytes);
@@ -84,13 +84,13 @@ void FileReader::read_head() {
     }
   }
   if (version_ == 0) {
-    fail("this is no RDB file,");
+    fail("not an RDB file: invalid header ending");
   }
 }
 
 bool FileReader::read_mark(uint8_t mark, FileKey* key) {
   switch (static_cast<Mark>(mark)) {
-    case Mark::kSlotInfo:  // its number, keys, and those that expire
+    case Mark::kSlotInfo:  // Skip the slot number, key count and expiring key count.
       length();
       length();
       length();
@@ -138,8 +138,9 @@ void FileReader::check_end() {
   sum_up();
   const uint64_t expected = checksum_;
   const uint64_t told = __builtin_bswap64(number(sizeof(uint64_t)));
-  if (ok() && told != 0 && told != expected) {  // 0: none was worked out
-    fail("the checksum of the whole file is wrong, so something before it is damaged,");
+  // A stored checksum of 0 means that checksums were disabled.
+  if (ok() && told != 0 && told != expected) {
+    fail("the file is corrupt: checksum mismatch");
   }
 }
 
@@ -193,16 +194,16 @@ void FileReader::skip_value_of_valkey(uint8_t type) {
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_strings(2);
-    skip(sizeof(uint64_t));  // when the field goes
+    skip(sizeof(uint64_t));  // The field's expiry time.
   }
 }
 
 void FileReader::refuse(uint8_t type) {
-  fail(name_of_refused(type, version_) + ", of which the end is not known, stands");
+  fail(name_of_refused(type, version_) + " is unsupported and cannot be skipped");
 }
 
 void FileReader::skip_scored(ValueType type) {
-  constexpr uint8_t kDigitsMax = 252;  // above: a number that has no digits
+  constexpr uint8_t kDigitsMax = 252;  // Larger length bytes encode NaN and the infinities.
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_string();
     if (type == ValueType::kSortedSet) {
@@ -271,12 +272,12 @@ void FileReader::skip_group(ValueType type) {
     }
   }
   if (type >= ValueType::kStream5 && length() != 0) {
-    fail("a part of a stream that is not known stands");
+    fail("unsupported stream consumer group data");
   }
 }
 
 void FileReader::skip_module() {
-  length();  // which module
+  length();  // The module id.
   while (ok()) {
     switch (static_cast<ModulePart>(length())) {
       case ModulePart::kEnd:
@@ -301,7 +302,7 @@ void FileReader::skip_module() {
 }
 
 void FileReader::skip_hash_of_lifetimes(ValueType type) {
-  skip(sizeof(uint64_t));  // when the first field goes
+  skip(sizeof(uint64_t));  // The earliest expiry time of any field.
   if (type == ValueType::kHashListpackOfLifetimes) {
     return skip_string();
   }
@@ -335,7 +336,7 @@ uint64_t FileReader::length() {
     case LengthHead::Form::kEightBytes:
       return number(sizeof(uint64_t));
     default:
-      fail("there is no length");
+      fail("invalid length encoding");
       return 0;
   }
 }
@@ -364,11 +365,11 @@ void FileReader::skip_string() {
       return skip(sizeof(int32_t));
     case StringEncoding::kLzf: {
       const uint64_t packed = length();
-      length();  // unpacked
+      length();  // The uncompressed length.
       return skip(packed);
     }
   }
-  fail("there is no string");
+  fail("invalid string encoding");
 }
 
 void FileReader::skip_strings(uint64_t count) {
@@ -422,7 +423,7 @@ bool FileReader::refill() {
   at_ = summed_ = 0;
   end_ = read_(buffer_.data(), buffer_.size());
   if (end_ == 0) {
-    fail("the file ends too early,");
+    fail("unexpected end of file");
   }
   return end_ > 0;
 }

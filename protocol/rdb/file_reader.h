@@ -11,39 +11,39 @@
 
 namespace kindred::rdb {
 
-/// A key of a file.
+/// One key read from an RDB file.
 struct FileKey {
   std::string name;
-  /// As DUMP tells it. Empty where the value takes more than the reader keeps.
+  /// The value as a DUMP payload, or empty if it exceeds the reader's size limit.
   std::string payload;
-  uint64_t payload_bytes = 0;  // whether kept or not
-  uint64_t expire_at_ms = 0;   // unix; 0: never
+  uint64_t payload_bytes = 0;  // The encoded size of the value, even if it exceeds the limit.
+  uint64_t expire_at_ms = 0;  // The expiry time in Unix milliseconds, or 0 for none.
   uint64_t database = 0;
-  uint64_t position = 0;  // where it begins in the file
+  uint64_t position = 0;  // The key's byte offset in the file.
 };
 
-/// Goes through an RDB file from its beginning to its end, of Redis and of Valkey, without taking
-/// any value apart. Needs room for one key and its value. Source: rdb.c of Redis 7.0.15.
+/// Streams the keys of a Redis or Valkey RDB file without decoding their values. It holds one key
+/// and value in memory at a time. Source: rdb.c of Redis 7.0.15.
 class FileReader {
  public:
-  /// Puts at most so many bytes there and tells how many; 0 at the end.
+  /// Reads up to `size` bytes into `to` and returns the count, or 0 at the end of the file.
   using Read = std::function<size_t(char* to, size_t size)>;
   enum class Next : uint8_t { kKey, kEnd, kDamaged };
 
-  /// Values of more than `payload_bytes_max` are gone through and not kept.
+  /// Values larger than `payload_bytes_max` are skipped and returned with an empty payload.
   FileReader(Read read, uint64_t payload_bytes_max);
 
   [[nodiscard]] Next next(FileKey* key);
 
-  /// Why it is damaged, and where.
+  /// Returns the parse error, including its byte offset.
   const std::string& flaw() const { return flaw_; }
   uint64_t position() const { return buffer_begins_at_ + at_; }
   uint64_t functions() const { return functions_; }
 
  private:
-  // After the first flaw all these give zero or nothing.
+  // After the first error, these methods return zero or an empty value.
   uint8_t byte();
-  uint64_t number(size_t bytes);  // the highest byte first
+  uint64_t number(size_t bytes);  // Reads a big-endian integer.
   uint64_t length();
   void skip(uint64_t size);
   void skip_string();
@@ -51,7 +51,7 @@ class FileReader {
   std::string string();
 
   void read_head();
-  /// What stands between keys. False where the byte is a value's type.
+  /// Handles an RDB opcode between keys. Returns false if `mark` is a value type instead.
   bool read_mark(uint8_t mark, FileKey* key);
   void check_end();
 
@@ -66,9 +66,9 @@ class FileReader {
   void skip_module();
   void skip_hash_of_lifetimes(ValueType type);
 
-  /// From now on what is read goes there as well, up to so many bytes.
+  /// Starts capturing the bytes that are read into `to`, up to `bytes_max`.
   void keep(std::string* to, uint64_t bytes_max);
-  /// Ends that, and tells how many there were.
+  /// Stops capturing and returns the number of bytes read since keep().
   uint64_t kept();
   void sum_up();
   bool refill();
@@ -78,9 +78,9 @@ class FileReader {
   Read read_;
   const uint64_t payload_bytes_max_;
   std::vector<char> buffer_;
-  size_t at_ = 0;      // in the buffer
-  size_t end_ = 0;     // of what is in it
-  size_t summed_ = 0;  // up to here it is in the checksum, and kept
+  size_t at_ = 0;  // The read position in the buffer.
+  size_t end_ = 0;  // The end of the valid bytes in the buffer.
+  size_t summed_ = 0;  // The end of the bytes that have been checksummed and captured.
   uint64_t buffer_begins_at_ = 0;
   uint64_t checksum_ = 0;
 

@@ -10,20 +10,21 @@ namespace kindred::rdb {
 
 namespace {
 
-/// What stands before a library. Source: rdb.h of Redis 7.0.15.
+/// The opcode that precedes a function library. Source: rdb.h of Redis 7.0.15.
 constexpr uint8_t kFunction2 = 245;
-/// The same of Redis 7.0's release candidates, which tell the name and engine beside the code.
+/// The opcode used by Redis 7.0 release candidates, which stored the name and engine separately
+/// from the code.
 constexpr uint8_t kFunctionPreview = 246;
 
-constexpr uint16_t kVersion = 10;  // Redis 7.0's
-/// What one takes in memory beside its text, at least.
+constexpr uint16_t kVersion = 10;  // The RDB version of Redis 7.0.
+/// The minimum memory overhead of a library, in addition to its source.
 constexpr size_t kLibraryBytes = 256;
 
 std::string read_preview(FieldReader& fields) {
   const std::string name(fields.string());
   const std::string engine(fields.string());
   if (fields.length() != 0) {
-    static_cast<void>(fields.string());  // its description
+    static_cast<void>(fields.string());  // Skip the description.
   }
   return "#!" + engine + " name=" + name + "\n" + std::string(fields.string());
 }

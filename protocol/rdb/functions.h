@@ -8,12 +8,12 @@
 
 namespace kindred::rdb {
 
-/// What FUNCTION DUMP answers: the texts of libraries, then the format's version and a checksum.
-/// Redis 7.0 takes it.
+/// Builds a FUNCTION DUMP payload that Redis 7.0 accepts: the library sources, the RDB version and
+/// a checksum.
 [[nodiscard]] std::string encode_functions(std::span<const std::string_view> libraries);
 
-/// The texts in what FUNCTION RESTORE takes; they take at most `bytes_max` of memory. Nothing, with
-/// Redis's words in `error`, where it is none. Any thread.
+/// Extracts the library sources from a FUNCTION RESTORE payload, up to `bytes_max` in total. On
+/// failure, returns nullopt and sets `error` to Redis's error text. Thread-safe.
 [[nodiscard]] std::optional<std::vector<std::string>> decode_functions(std::string_view payload,
                                                                        uint64_t bytes_max,
                                                                        std::string* error);

@@ -13,12 +13,12 @@ namespace {
 
 constexpr uint8_t kEnd = 0xff;
 
-// What stands before a listpack's items: its size, their number.
+// A listpack header holds the total size (4 bytes) and the item count (2 bytes).
 constexpr size_t kListpackHeadBytes = 6;
 constexpr size_t kListpackCountAt = 4;
 constexpr size_t kCountUnknown = UINT16_MAX;
 
-/// Integers of a listpack: their first byte, how long they are.
+/// An integer encoding: its marker byte and its width in bytes.
 struct IntegerForm {
   uint8_t mark;
   size_t bytes;
@@ -33,8 +33,8 @@ size_t integer_bytes(const IntegerForm (&forms)[kCount], uint8_t mark) {
   return found == std::end(forms) ? 0 : found->bytes;
 }
 
-/// Behind an item of a listpack stands how long it is, seven bits a byte, so that it can be read
-/// from the end. The bounds are Redis's, one below what fits.
+/// Returns the size of the backlen field that follows a listpack item and allows reverse traversal.
+/// The bounds match Redis's exactly, including those that are one lower than necessary.
 size_t length_bytes(size_t item_bytes) {
   constexpr size_t kBounds[] = {128, 16'383, 2'097'151, 268'435'455};
   return 1 +
@@ -67,8 +67,8 @@ uint64_t PackedReader::big_endian(size_t bytes) {
 
 ZiplistReader::ZiplistReader(std::string_view bytes) : PackedReader(bytes) {
   const uint32_t size = reader_.u32();
-  reader_.u32();  // where the last one lies
-  reader_.u16();  // how many there are
+  reader_.u32();  // Skip the offset of the last entry.
+  reader_.u16();  // Skip the entry count.
   if (size != bytes.size()) {
     reader_.fail();
   }
@@ -100,7 +100,7 @@ std::optional<std::string_view> ZiplistReader::next() {
   if (const size_t bytes = integer_bytes(kZiplistIntegers, mark); bytes > 0) {
     return told(text_of(integer(bytes)));
   }
-  constexpr uint8_t kLowest = 0xf1;  // 0, and on to 12
+  constexpr uint8_t kLowest = 0xf1;  // The bytes 0xf1 to 0xfd encode the integers 0 to 12.
   constexpr uint8_t kHighest = 0xfd;
   if (mark < kLowest || mark > kHighest) {
     reader_.fail();
@@ -110,7 +110,7 @@ std::optional<std::string_view> ZiplistReader::next() {
 
 ListpackReader::ListpackReader(std::string_view bytes) : PackedReader(bytes) {
   const uint32_t size = reader_.u32();
-  reader_.u16();  // how many there are, or that nobody knows
+  reader_.u16();  // Skip the item count, which may be marked as unknown.
   if (size != bytes.size()) {
     reader_.fail();
   }
@@ -130,7 +130,7 @@ std::optional<std::string_view> ListpackReader::next() {
     item = text_of(mark);
   } else if (mark < 0xc0) {
     item = reader_.raw(mark & 0x3fU);
-  } else if (mark < 0xe0) {  // 13 bits with a sign
+  } else if (mark < 0xe0) {  // A signed 13-bit integer.
     const int value = (mark & 0x1f) << 8 | reader_.u8();
     item = text_of(value < 1 << 12 ? value : value - (1 << 13));
   } else if (mark < 0xf0) {
@@ -157,7 +157,7 @@ std::optional<int64_t> ListpackReader::next_integer() {
 }
 
 ZipmapReader::ZipmapReader(std::string_view bytes) : PackedReader(bytes) {
-  reader_.u8();  // how many there are, or that nobody knows
+  reader_.u8();  // Skip the entry count, which may be marked as unknown.
 }
 
 std::optional<std::string_view> ZipmapReader::next() {

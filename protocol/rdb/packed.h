@@ -9,30 +9,30 @@
 
 #include "protocol/record/bytes.h"
 
-// Redis keeps small collections in one piece of memory each, and writes them as they lie there.
+// Redis's compact encodings of small collections, which RDB files contain verbatim.
 // Sources: ziplist.c, listpack.c, zipmap.c and intset.c of Redis 7.0.15, and its RDB documentation.
 
 namespace kindred::rdb {
 
-/// What reads one of them has in common: next() gives its items in order, integers as text, and
-/// nothing behind the last one or where the bytes are malformed. An item is good until the next
-/// one.
+/// The base class for readers of compact encodings. A subclass's next() returns the items in order,
+/// with integers as text, and nullopt at the end or on malformed input. An item is valid until the
+/// next call.
 class PackedReader {
  public:
-  /// All was read and nothing was malformed.
+  /// Returns true if all input was consumed without error.
   [[nodiscard]] bool complete() const { return is_at_end_ && reader_.complete(); }
 
  protected:
   explicit PackedReader(std::string_view bytes) : reader_(bytes) {}
 
   std::string_view text_of(int64_t number);
-  /// A little-endian integer of so many bytes.
+  /// Reads a signed little-endian integer of the given width.
   int64_t integer(size_t bytes);
   uint64_t big_endian(size_t bytes);
   std::optional<std::string_view> told(std::string_view item) const {
     return reader_.ok() ? std::optional(item) : std::nullopt;
   }
-  /// Nothing may follow.
+  /// Marks the end of the items. Any remaining input makes complete() false.
   std::optional<std::string_view> end() {
     is_at_end_ = true;
     return std::nullopt;
@@ -55,7 +55,7 @@ class ListpackReader : public PackedReader {
  public:
   explicit ListpackReader(std::string_view bytes);
   std::optional<std::string_view> next();
-  /// The next item where it is an integer.
+  /// Reads the next item, and fails if it is not an integer.
   std::optional<int64_t> next_integer();
 };
 
@@ -83,9 +83,9 @@ class ListpackWriter {
   ListpackWriter();
   void add(std::string_view text);
   void add(int64_t number);
-  /// About, while items are added.
+  /// Returns the encoded size so far, excluding the terminator.
   size_t size() const { return bytes_.size(); }
-  /// Once, as the last call.
+  /// Returns the encoded listpack. The writer must not be used afterwards.
   [[nodiscard]] std::string finish();
 
  private:

@@ -10,11 +10,11 @@
 
 namespace kindred::rdb {
 
-/// What DUMP answers: a value, then the format's version and a checksum. `contents` are as
-/// StringQuestion::What::kContents tells them.
+/// Builds a DUMP payload: the value, the RDB version and a checksum. `contents` has the format of
+/// `StringQuestion::What::kContents`.
 [[nodiscard]] std::string encode_payload(uint8_t type, std::string_view contents);
 
-/// Ends a payload that is a value so far, its type before it.
+/// Appends the footer, which holds the RDB version and checksum, to an encoded value.
 void end_payload(uint16_t version, std::string* payload);
 
 struct ContentLimits {
@@ -22,22 +22,22 @@ struct ContentLimits {
   size_t elements_max = SIZE_MAX;
 };
 
-/// The version and the checksum at its end.
+/// The size of the footer, which holds the RDB version and checksum.
 inline constexpr size_t kFootBytes = sizeof(uint16_t) + sizeof(uint64_t);
-/// Whether there is an end, and its checksum holds. Only then is the rest worth a look.
+/// Returns true if the payload ends in a footer with a correct checksum.
 [[nodiscard]] bool has_valid_foot(std::string_view payload);
-/// Of one that has a valid foot.
+/// Returns the RDB version of a payload with a valid footer.
 [[nodiscard]] uint16_t version_of(std::string_view payload);
-/// The same, and there is a value.
+/// Returns true if `bytes` has a non-empty body and a valid footer.
 [[nodiscard]] bool is_payload(std::string_view bytes);
 
-/// What RESTORE takes. `payload` was found to be one. A version that is not known yet is no flaw,
-/// as types never change: those that are new since are refused. Takes memory and time only as the
-/// limits say, whatever the payload tells. Any thread.
+/// Decodes a RESTORE payload that has passed is_payload(). Newer RDB versions are accepted because
+/// existing encodings never change, but unknown value types are rejected. `limits` bounds time and
+/// memory for any input. Thread-safe.
 [[nodiscard]] Flaw decode_payload(std::string_view payload, const ContentLimits& limits,
                                   Contents* contents);
 
-/// Why kUnknownType was found, in words.
+/// Describes the unsupported value after decode_payload() has returned kUnknownType.
 [[nodiscard]] std::string refused_value(std::string_view payload);
 
 }  // namespace kindred::rdb

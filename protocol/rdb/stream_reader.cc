@@ -32,10 +32,10 @@ class StreamDecoder {
   ItemWriter items() const { return change_.items(); }
 
  private:
-  /// Undelivered to whom: that comes later.
+  /// A group's pending entries whose consumer has not been read yet.
   using Pending = std::map<StreamId, PendingEntry>;
 
-  /// 16 bytes, of which the highest come first.
+  /// Decodes a 16-byte big-endian stream id.
   StreamId id_of(std::string_view bytes) {
     const auto number = [bytes](size_t from) {
       uint64_t value = 0;
@@ -56,7 +56,8 @@ class StreamDecoder {
     return {ms, fields_.length()};
   }
 
-  /// Some entries in one listpack: first how many there are and the fields of the first one.
+  /// Reads one listpack of entries. It starts with the entry counts and the field names of its
+  /// first entry.
   void read_node() {
     const StreamId first = id_of(fields_.string());
     ListpackReader items(fields_.string());
@@ -82,7 +83,8 @@ class StreamDecoder {
     }
   }
 
-  /// False where it is malformed, or too much. `names`: of the first entry's fields.
+  /// Reads one entry. `names` holds the field names of the listpack's first entry. Returns false if
+  /// the entry is malformed or exceeds the budget.
   bool read_entry(const StreamId& first, std::string_view flag_text, const ItemWriter& names,
                   ListpackReader& items) {
     constexpr int kFlagsMax = entry_flag::kDeleted | entry_flag::kSameFields;
@@ -96,7 +98,7 @@ class StreamDecoder {
     const bool is_read = (flags & entry_flag::kSameFields) != 0
                              ? read_values(ItemReader(names.bytes()), items, &fields)
                              : read_fields(items, &fields);
-    if (!is_read || !items.next_integer()) {  // of how many items the entry consists
+    if (!is_read || !items.next_integer()) {  // Each entry ends with its number of listpack items.
       return false;
     }
     if ((flags & entry_flag::kDeleted) != 0) {
@@ -137,13 +139,13 @@ class StreamDecoder {
   }
 
   void read_figures() {
-    fields_.length();  // how many entries there are
+    fields_.length();  // Skip the number of entries.
     StreamFigures figures;
     figures.last_id = id();
     if (type_ == ValueType::kStream1) {
       figures.entries_added = ids_.entries.size();
     } else {
-      id();  // of the first entry
+      id();  // Skip the id of the first entry.
       figures.max_deleted_id = id();
       figures.entries_added = fields_.length();
     }
@@ -171,7 +173,8 @@ class StreamDecoder {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_consumer(name, &pending);
     }
-    // Nobody tells what would be behind another number than 0.
+    // kStream5 adds a count here. The format that follows a non-zero count is unknown, so it is
+    // rejected.
     const bool is_known = type_ < ValueType::kStream5 || fields_.length() == 0;
     if (!is_known || !pending.empty() || !budget_.take_element(fields_) ||
         !budget_.take_bytes(name.size(), fields_)) {
@@ -184,7 +187,7 @@ class StreamDecoder {
     const std::string name(fields_.string());
     const uint64_t seen_ms = fields_.bytes().u64();
     if (type_ >= ValueType::kStream3) {
-      fields_.bytes().u64();  // when it last got something
+      fields_.bytes().u64();  // Skip the consumer's active time.
     }
     if (!take_part(group, name)) {
       return;
@@ -204,8 +207,8 @@ class StreamDecoder {
     }
   }
 
-  /// By which XADD knows what it is sent twice: how long and of how many it remembers that, the ids
-  /// that each producer gave with the entries' ids, two counts of these. None of it is kept.
+  /// Skips the deduplication state of idempotent XADD: two limits, each producer's ids with their
+  /// entry ids, and two counters.
   void skip_producers() {
     id();
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
@@ -226,7 +229,7 @@ class StreamDecoder {
   ValueType type_;
   FieldReader& fields_;
   Budget budget_;
-  Stream ids_;  // entries without their fields
+  Stream ids_;  // The entry ids read so far, used to estimate missing counters.
   StreamChange change_;
 };
 

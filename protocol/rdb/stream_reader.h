@@ -6,15 +6,15 @@
 
 namespace kindred::rdb {
 
-/// What stands before the entries of a node and each of its entries, by which they are read.
-/// Source: t_stream.c and rdb.c of Redis 7.0.15.
+/// The flags of a stream entry in a listpack. Source: t_stream.c and rdb.c of Redis 7.0.15.
 namespace entry_flag {
 inline constexpr int64_t kDeleted = 1;
-inline constexpr int64_t kSameFields = 2;  // as the node's first entry
+/// The entry has the same field names as the first entry of its listpack.
+inline constexpr int64_t kSameFields = 2;
 }  // namespace entry_flag
 
-/// A stream with its groups. Of kStream1, which does not tell how many entries were ever added and
-/// read, both are worked out as Redis does.
+/// Reads a stream and its consumer groups. kStream1 lacks the entries-added and entries-read
+/// counters, so they are estimated as Redis does.
 void read_stream(ValueType type, FieldReader& fields, Budget budget, Contents* contents);
 
 }  // namespace kindred::rdb

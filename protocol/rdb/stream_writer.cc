@@ -14,7 +14,7 @@ namespace kindred::rdb {
 
 namespace {
 
-// Redis's stream-node-max-entries and -bytes.
+// Redis's defaults for stream-node-max-entries and stream-node-max-bytes.
 constexpr size_t kNodeEntriesMax = 100;
 constexpr size_t kNodeBytesMax = 4096;
 
@@ -40,14 +40,14 @@ std::vector<std::string_view> items_in(std::string_view bytes) {
   return items;
 }
 
-/// Entries that lie in one listpack: a head with the first one's fields, and then each, which tells
-/// how far its id is from the first one's.
+/// Encodes entries as one listpack. The header holds the first entry's field names, and each id is
+/// a delta from the first id.
 std::string pack(std::span<const StreamEntry> entries) {
   const StreamId first = entries.front().id;
   const std::vector<std::string_view> first_items = items_in(entries.front().fields);
   ListpackWriter packed;
   packed.add(static_cast<int64_t>(entries.size()));
-  packed.add(int64_t{0});  // deleted
+  packed.add(int64_t{0});  // The number of deleted entries.
   packed.add(static_cast<int64_t>(first_items.size() / 2));
   for (size_t i = 0; i < first_items.size(); i += 2) {
     packed.add(first_items[i]);

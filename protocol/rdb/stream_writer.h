@@ -6,7 +6,8 @@
 
 namespace kindred::rdb {
 
-/// A stream with its groups as Redis 7.0 writes them, but for the type before them.
+/// Writes a stream and its consumer groups in the format of Redis 7.0, without the leading type
+/// byte.
 void write_stream(std::string_view contents, FieldWriter& fields);
 
 }  // namespace kindred::rdb

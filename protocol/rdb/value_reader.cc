@@ -15,7 +15,8 @@ namespace kindred::rdb {
 
 namespace {
 
-/// A length of one byte and so many digits, or one of three bytes that stand for what has none.
+/// Reads a score stored as a length byte and decimal digits. Lengths 253 to 255 mean NaN, +inf and
+/// -inf.
 double score_of_text(FieldReader& fields) {
   const uint8_t size = fields.bytes().u8();
   switch (size) {
@@ -42,7 +43,7 @@ class CollectionReader {
     contents_->type = type;
   }
 
-  // Each takes a form of value.
+  // Each take_ method reads one RDB encoding.
 
   void take_strings() {
     for (uint64_t left = fields_.count() * stride_; left > 0 && fields_.ok(); --left) {
@@ -52,7 +53,7 @@ class CollectionReader {
   void take_scored_as_text() { take_scored(score_of_text); }
   void take_scored() { take_scored(binary_score); }
 
-  /// One piece of memory, as it lay in Redis.
+  /// Reads one ziplist, listpack, zipmap or intset.
   template <typename Reader>
   void take_packed() {
     Reader items(fields_.string());
@@ -90,7 +91,7 @@ class CollectionReader {
     }
   }
 
-  /// As the last call. Redis has no empty collections either.
+  /// Call this last. It rejects incomplete pairs and, like Redis, empty collections.
   void finish() {
     if (count_ == 0 || count_ % stride_ != 0) {
       fields_.fail(Flaw::kMalformed);

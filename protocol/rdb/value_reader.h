@@ -6,8 +6,7 @@
 
 namespace kindred::rdb {
 
-/// Reads a value that lies there, in any encoding from Redis 1.0 to 7.4. What is wrong with it is
-/// the reader's flaw.
+/// Reads a value in any supported RDB encoding. Errors are recorded in `fields`.
 void read_value(ValueType type, FieldReader& fields, Budget budget, Contents* contents);
 
 }  // namespace kindred::rdb

@@ -5,14 +5,14 @@
 
 namespace kindred::rdb {
 
-/// How a value lies in a payload or file: its first byte. Numbers up to 21 are those of rdb.h of
-/// Redis 7.0 and Valkey. From 22 on they mean one thing to Redis and another to Valkey; what stands
-/// here was read off payloads that redis-server 7.4, 8.6 and 8.8 wrote.
+/// The type byte of an RDB value. Numbers up to 21 come from rdb.h and are common to Redis and
+/// Valkey. The two diverge from 22 onwards; the values here were determined from payloads written
+/// by Redis 7.4, 8.6 and 8.8.
 enum class ValueType : uint8_t {
   kString = 0,
   kList = 1,
   kSet = 2,
-  kSortedSetOfText = 3,  // scores as text
+  kSortedSetOfText = 3,  // Scores are stored as decimal text.
   kHash = 4,
   kSortedSet = 5,
   kModuleUnmarked = 6,
@@ -36,29 +36,30 @@ enum class ValueType : uint8_t {
   kStream5 = 27,
 };
 
-/// Each later form of a stream tells all that those before it do, and more.
+/// Returns true for any stream encoding. Each version extends the previous one.
 [[nodiscard]] constexpr bool is_stream(ValueType type) {
   return type == ValueType::kStream1 || type == ValueType::kStream2 ||
          type == ValueType::kStream3 || type == ValueType::kStream4 || type == ValueType::kStream5;
 }
 
-/// In a list of listpacks: an element that has one for itself, as it is long.
+/// The quicklist node types. A plain node holds one large element, and a packed node holds a
+/// listpack.
 inline constexpr uint64_t kNodePlain = 1;
 inline constexpr uint64_t kNodePacked = 2;
 
-/// Versions of the format.
-inline constexpr uint16_t kVersionOfScoresAsDoubles = 8;  // Redis 4.0
-inline constexpr uint16_t kVersionOfStream2 = 10;         // Redis 7.0
-/// From here on Valkey counts, so that no number of Redis's comes again.
+/// RDB format versions.
+inline constexpr uint16_t kVersionOfScoresAsDoubles = 8;  // Introduced in Redis 4.0.
+inline constexpr uint16_t kVersionOfStream2 = 10;  // Introduced in Redis 7.0.
+/// Valkey's RDB versions start here, to avoid colliding with those of Redis.
 inline constexpr uint16_t kValkeyVersionMin = 80;
-/// What is not the same type to both begins here.
+/// The first type byte whose meaning differs between Redis and Valkey.
 inline constexpr uint8_t kTypeOfItsOwnMin = 22;
 inline constexpr uint8_t kValkeyHashOfLifetimes = 22;
 [[nodiscard]] constexpr bool is_of_valkey(uint8_t type, uint16_t version) {
   return version >= kValkeyVersionMin && type >= kTypeOfItsOwnMin;
 }
 
-/// Why a value of this type can't be taken, in words: "a hash whose fields have lifetimes".
+/// Describes an unsupported value type for error messages.
 [[nodiscard]] std::string name_of_refused(uint8_t type, uint16_t version);
 
 }  // namespace kindred::rdb

@@ -20,7 +20,7 @@ void write_collection(uint8_t type, std::string_view contents, FieldWriter& fiel
   for (size_t i = 0; i < count; ++i) {
     const std::string_view item = items.next().value_or(std::string_view());
     if (type == kTypeSortedSet && i % 2 == 1) {
-      fields.bytes().raw(item);  // the score, as both have it
+      fields.bytes().raw(item);  // Kindred and RDB both store scores as binary doubles.
     } else {
       fields.string(item);
     }

@@ -8,9 +8,9 @@
 
 namespace kindred::rdb {
 
-/// Appends a value, its type before it, in a form that Redis 7.0 takes: plain but for streams,
-/// since Redis packs what is small by itself. `contents` are as StringQuestion::What::kContents
-/// tells them. Returns the lowest version of the format that knows this form.
+/// Appends a type byte and a value that Redis 7.0 can load, and returns the RDB version to use.
+/// Only streams use listpacks, because Redis compacts other small values when loading them.
+/// `contents` has the format of `StringQuestion::What::kContents`.
 uint16_t write_value(uint8_t type, std::string_view contents, std::string* out);
 
 }  // namespace kindred::rdb

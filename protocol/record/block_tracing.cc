@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-/// The large blocks that live, by their first byte. They are few.
+/// Indexes all allocated large blocks by address. There are few, so a locked map is sufficient.
 class LiveBlocks final : public BlockIndex {
  public:
   LiveBlocks() { set_block_index(this); }
@@ -42,7 +42,7 @@ class LiveBlocks final : public BlockIndex {
 }  // namespace
 
 void trace_large_blocks() {
-  // Never destroyed: threads may release blocks up to the end.
+  // The index is never destroyed, because threads may release blocks during process exit.
   [[maybe_unused]] static auto* const kBlocks = new LiveBlocks();
 }
 

@@ -2,9 +2,9 @@
 
 namespace kindred {
 
-/// Gives the process its BlockIndex: views of large blocks that are made from now on can be traced.
-/// Before other threads use blocks; a second call does nothing. A program that has LargeRecords
-/// calls it as it starts.
+/// Installs the process-wide BlockIndex, which maps a view back to the large ByteBlock that owns
+/// it. Call this before other threads use blocks; later calls do nothing. Programs that link
+/// LargeRecords call it automatically at startup.
 void trace_large_blocks();
 
 }  // namespace kindred

@@ -10,7 +10,7 @@ namespace kindred {
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are copied as they lie");
 
-/// Little-endian integers at any address.
+/// Loads and stores unaligned little-endian integers.
 template <typename T>
 inline T load_le(const char* from) {
   T value;
@@ -23,11 +23,11 @@ inline char* store_le(char* to, T value) {
   return to + sizeof value;
 }
 
-/// A varint is seven bits a byte, the lowest first, the top bit set on all but the last byte. Only
-/// the shortest form of a number is valid.
+/// Varints use LEB128: seven bits per byte, least significant first, with the top bit set on all
+/// but the last byte. Only the shortest encoding is valid.
 inline constexpr size_t kVarintBytesMax = 10;
 
-/// Room for kVarintBytesMax bytes at `to`; returns the end of what was written.
+/// Writes a varint and returns the end pointer. `to` must have space for kVarintBytesMax bytes.
 inline char* store_varint(char* to, uint64_t value) {
   while (value >= 0x80) {
     *to++ = static_cast<char>(value | 0x80);
@@ -37,7 +37,8 @@ inline char* store_varint(char* to, uint64_t value) {
   return to;
 }
 
-/// Copies bytes, none included (memcpy takes no null pointer).
+/// Copies `bytes` and returns the end pointer. Unlike memcpy, it accepts an empty view with a null
+/// pointer.
 inline char* store_bytes(char* to, std::string_view bytes) {
   if (!bytes.empty()) {
     std::memcpy(to, bytes.data(), bytes.size());
@@ -45,7 +46,7 @@ inline char* store_bytes(char* to, std::string_view bytes) {
   return to + bytes.size();
 }
 
-/// Appends fields to a string that the caller owns; for what is not on the path of every request.
+/// Appends encoded fields to a caller-owned string. Hot paths use the store_ functions instead.
 class ByteWriter {
  public:
   /// `out` outlives the writer.
@@ -78,16 +79,16 @@ class ByteWriter {
   std::string* out_;
 };
 
-/// Reads fields out of bytes that somebody else owns and that may be hostile. The first read that
-/// goes past the end or finds a malformed field makes ok() false for good, and from then on every
-/// read gives zero or nothing: check once at the end. Views point into the input.
+/// Reads fields from untrusted input, returning views into it. After an overrun or a malformed
+/// field, ok() stays false and all reads return zero or an empty view, so callers need to check
+/// only once at the end.
 class ByteReader {
  public:
   explicit ByteReader(std::string_view bytes)
       : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
   bool ok() const { return ok_; }
-  /// All was read and nothing failed.
+  /// Returns true if all input was consumed without error.
   bool complete() const { return ok_ && at_ == end_; }
   size_t remaining() const { return static_cast<size_t>(end_ - at_); }
 
@@ -109,9 +110,9 @@ class ByteReader {
     }
     return long_varint();
   }
-  /// The number of elements that follow, each at least `element_bytes_min` (not 0) long: a count
-  /// that the rest of the input cannot hold, or above `count_max`, is malformed. So it may be
-  /// reserved for.
+  /// Reads an element count. Fails if it exceeds `count_max`, or if the remaining input cannot hold
+  /// that many elements of `element_bytes_min` (non-zero) bytes. The result is therefore safe to
+  /// pass to reserve().
   size_t count(size_t element_bytes_min, size_t count_max = SIZE_MAX) {
     const uint64_t value = varint();
     if (value > count_max || value > remaining() / element_bytes_min) {
@@ -132,7 +133,7 @@ class ByteReader {
   std::string_view sized() { return raw(varint()); }
   std::string_view rest() { return raw(remaining()); }
 
-  /// For the caller's own checks.
+  /// Marks the input as malformed. Callers use this when their own validation fails.
   void fail() {
     ok_ = false;
     at_ = end_;

@@ -7,18 +7,19 @@
 
 namespace kindred {
 
-/// Room that store_client_context() needs at most.
+/// Returns an upper bound on the bytes that store_client_context() writes.
 [[nodiscard]] size_t client_context_bytes_max(const ClientContext& context);
 
 /// Writes the fields of a context (docs/design/formats.md) to `to`; returns their end.
 char* store_client_context(char* to, const ClientContext& context);
 
-/// Reads what store_client_context() wrote. False, with the reader failed, for anything that it
-/// would not have written, or for more than `entries_max` vector entries and dots together.
+/// Reads the output of store_client_context(). Fails the reader and returns false if the input is
+/// malformed, or has more than `entries_max` vector entries and dots in total.
 [[nodiscard]] bool load_client_context(ByteReader& reader, size_t entries_max,
                                        ClientContext* context);
 
-/// The same for a causal context's entries and dots alone; the counts travel apart.
+/// These functions write and read a causal context's entries and dots. The caller encodes their
+/// counts.
 char* store_causal_context(char* to, const CausalContext& context);
 [[nodiscard]] bool load_causal_context(ByteReader& reader, size_t entry_count, size_t dot_count,
                                        CausalContext* context);

@@ -13,7 +13,7 @@ namespace kindred {
 namespace {
 
 constexpr size_t kChecksumBytes = sizeof(uint32_t);
-constexpr uint8_t kCollectionFormat = 3;  // the others are states' (state_bytes.cc)
+constexpr uint8_t kCollectionFormat = 3;  // Must differ from the format bytes in state_bytes.cc.
 constexpr size_t kNumbersBytes = sizeof(uint32_t) + 3 * sizeof(uint64_t);
 constexpr size_t kHeadBytesMin = kChecksumBytes + 1 + kNumbersBytes;
 constexpr size_t kElementTailBytes = sizeof(uint32_t) + 2 * sizeof(uint64_t);
@@ -27,7 +27,7 @@ uint32_t checksum(uint64_t seed, std::string_view bytes) {
   return static_cast<uint32_t>(sum ^ (sum >> 32));
 }
 
-/// Puts the checksum of the rest in front, for which there is room.
+/// Writes the checksum into the space reserved at the start of `bytes`.
 void seal(uint64_t seed, std::string* bytes) {
   store_le(bytes->data(), checksum(seed, std::string_view(*bytes).substr(kChecksumBytes)));
 }
@@ -117,7 +117,7 @@ StoredKeyRange elements_range(std::string_view record_key, uint32_t life) {
   range.begin = with_kind(record_key, StoredKind::kElement);
   append_be(&range.begin, life);
   range.end = range.begin;
-  range.end.append(2 * sizeof(uint64_t) + 1, '\xff');  // behind all dots
+  range.end.append(2 * sizeof(uint64_t) + 1, '\xff');  // This suffix sorts after every dot.
   return range;
 }
 

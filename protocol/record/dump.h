@@ -5,9 +5,9 @@
 
 namespace kindred {
 
-/// What DUMP answered before payloads were Redis's (protocol/rdb): magic, version, type, the
-/// value's bytes, checksum. False where it is damaged, or none at all. `value` borrows `dump`. Any
-/// thread.
+/// Decodes the DUMP format of early Kindred releases: magic, version, type, value and checksum. The
+/// current format is in protocol/rdb. Returns false if the input is invalid. `value` points into
+/// `dump`. Thread-safe.
 [[nodiscard]] bool decode_old_dump(std::string_view dump, uint8_t* type, std::string_view* value);
 
 }  // namespace kindred

@@ -12,7 +12,7 @@ namespace kindred {
 
 namespace {
 
-// From here on XXH3 works in stripes, which wider registers halve the cost of.
+// From this input size, XXH3 uses its vectorized loop, which is twice as fast with AVX2.
 constexpr size_t kLongBytes = 241;
 
 #ifdef __x86_64__

@@ -5,12 +5,12 @@
 
 namespace kindred {
 
-/// XXH3 of `bytes`, 64 bits, unseeded: key hashes and checksums. Not proof against forgery.
-/// Any thread. Source: the xxHash specification, XXH3_64bits.
+/// Returns the unseeded 64-bit XXH3 of `bytes`, used for key hashes and checksums. It is not
+/// cryptographic. Thread-safe.
 [[nodiscard]] uint64_t hash64(std::string_view bytes);
 
-/// The same under a seed that each process draws: for tables in memory, so that clients can't
-/// choose keys that meet in one place.
+/// Like hash64(), but with a random per-process seed, so that clients cannot force collisions in
+/// in-memory tables.
 [[nodiscard]] uint64_t seeded_hash64(std::string_view bytes);
 
 }  // namespace kindred

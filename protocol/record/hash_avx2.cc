@@ -1,4 +1,5 @@
-// Compiled for AVX2: includes nothing whose inline functions other files could be linked to.
+// This file is compiled with AVX2. It must not include shared inline functions, because the linker
+// could use their AVX2 versions elsewhere.
 #include "protocol/record/hash_avx2.h"
 
 #define XXH_INLINE_ALL

@@ -5,7 +5,8 @@
 
 namespace kindred {
 
-/// hash64() on a processor that has AVX2; elsewhere the process ends. Only hash64() calls it.
+/// The AVX2 implementation of hash64(). It crashes on CPUs without AVX2, so only hash64() may call
+/// it.
 [[nodiscard]] uint64_t hash64_avx2(const char* bytes, size_t size);
 
 }  // namespace kindred

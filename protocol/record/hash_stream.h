@@ -6,7 +6,7 @@
 
 namespace kindred {
 
-/// hash64() of bytes that come piece by piece. One thread.
+/// Computes hash64() incrementally. Not thread-safe.
 class HashStream {
  public:
   HashStream();
@@ -14,10 +14,9 @@ class HashStream {
   HashStream(const HashStream&) = delete;
   HashStream& operator=(const HashStream&) = delete;
 
-  /// Begins anew.
   void reset();
   void add(std::string_view bytes);
-  /// Of all that came since the last reset().
+  /// Returns the hash of all bytes added since the last reset().
   [[nodiscard]] uint64_t value() const;
 
  private:

@@ -12,8 +12,8 @@ namespace kindred {
 
 namespace {
 
-// A key length below this is one byte; this byte says that four more follow, most significant
-// first. So lengths sort as numbers.
+// Key lengths below this value take one byte. Longer lengths use this marker and four big-endian
+// bytes, which preserves numeric order.
 constexpr uint8_t kLongLength = 0xff;
 constexpr size_t kPositionBytes = 1 + 2 + 8;
 
@@ -25,15 +25,15 @@ size_t position_bytes(NodeId hint_for) {
   return has_target(hint_for) ? kPositionBytes + kHintTargetBytes : kPositionBytes;
 }
 
-// Most significant byte first, so that bytes compare like numbers.
-/// From kHalf to twice as many bytes, in two pieces that may overlap.
+// Numbers in engine keys are big-endian, so that byte order matches numeric order.
+/// Copies between kHalf and 2 * kHalf bytes with two fixed-size copies that may overlap.
 template <size_t kHalf>
 void store_halves(char* to, std::string_view bytes) {
   std::memcpy(to, bytes.data(), kHalf);
   std::memcpy(to + bytes.size() - kHalf, bytes.data() + bytes.size() - kHalf, kHalf);
 }
 
-/// For most names a call would cost more than the copy.
+/// Copies a key name, avoiding the cost of a memcpy call for common lengths.
 void store_name(char* to, std::string_view name) {
   if (name.size() >= 8 && name.size() <= 16) {
     store_halves<8>(to, name);
@@ -75,7 +75,7 @@ std::string position_bound(NodeId hint_for, uint16_t slot, uint64_t hash) {
   return bound;
 }
 
-// The least that sorts behind all keys of a position.
+// Returns the exclusive upper bound of all keys with this slot and hash.
 std::string position_end(NodeId hint_for, uint16_t slot, uint64_t hash) {
   return hash == ~uint64_t{0} ? position_bound(hint_for, static_cast<uint16_t>(slot + 1), 0)
                               : position_bound(hint_for, slot, hash + 1);
@@ -105,7 +105,7 @@ StoredKeyRange range_of(StoredKind kind) {
   return {std::string(1, first), std::string(1, first + 1)};
 }
 
-/// Of a round mark or a log record.
+/// Decodes the engine key of a reap round marker or a log record.
 bool decode_internal_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
   const bool is_mark = stored.front() == static_cast<char>(StoredKind::kRoundMark);
   ByteReader reader(stored.substr(1));
@@ -135,10 +135,10 @@ KeyRef make_key(std::string_view key, const KeyPartitions& partitions) {
 void encode_stored_key(const KeyRef& key, std::string* out) {
   if (key.hint_for == 0 && key.key.size() < kLongLength &&
       out->size() == kPositionBytes + 1 + key.key.size()) [[likely]] {
-    // The same in a straight line: each request does it for each look into the engine.
+    // This is a fast path for encode_any_key(), because every engine lookup encodes a key.
     char* const to = out->data();
-    // An engine reads the first eight bytes at once, and would wait for them if they came in
-    // pieces.
+    // Write the first eight bytes with one store. Engines load them as one word, and smaller stores
+    // would cause a store-forwarding stall.
     constexpr auto kKind = static_cast<uint64_t>(StoredKind::kRecord);
     store_be32(store_be64(to, kKind << 56 | uint64_t{key.slot} << 40 | key.hash >> 24),
                static_cast<uint32_t>(key.hash << 8 | key.key.size()));
@@ -218,7 +218,7 @@ StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partiti
     after.hash = range.from_hash;
     after.hint_for = range.hint_for;
     encode_stored_key(after, &from);
-    from.push_back('\0');  // the least that sorts behind it
+    from.push_back('\0');  // This gives the smallest key greater than `after`.
   }
   bounds.begin = std::max(bounds.begin, from);
   bounds.end = std::min(bounds.end, position_end(range.hint_for, range.last_slot, range.last_hash));

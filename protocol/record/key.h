@@ -10,38 +10,40 @@
 
 namespace kindred {
 
-/// Derives slot, hash and partition. The result views `key`. Any thread.
+/// Computes the key's slot, hash and partition. The result points into `key`. Thread-safe.
 [[nodiscard]] KeyRef make_key(std::string_view key, const KeyPartitions& partitions);
 
-/// First byte of a key at an engine: what is stored under it.
+/// The first byte of an engine key, which identifies the kind of record.
 enum class StoredKind : uint8_t {
   kRecord = 1,
   kHint = 2,
   kRoundMark = 3,
   kSave = 4,
-  kElement = 5,  // of a large collection, whose record is a head (collection_record.h)
-  kChange = 6,   // never there: what is to become of such a record
+  kElement = 5,  // One element of a large collection; see collection_record.h.
+  /// An incremental change to a large collection. It is expanded before it reaches the disk.
+  kChange = 6,
   kLogRecord = 7,
 };
 
-/// What encode_stored_key() adds to a key of up to 254 bytes; a hint has its target's id besides.
+/// The bytes that encode_stored_key() adds to a key of up to 254 bytes. A hint's key also includes
+/// the target node's id.
 inline constexpr size_t kStoredKeyOverhead = 12;
 inline constexpr size_t kHintTargetBytes = 8;
 
-/// Replaces `out` by the engine's key for `key`'s record, or for its hint's; its memory is used
-/// again. Keys sort by target, slot, hash, key length, key, hints behind records: see
-/// comes_before().
+/// Encodes the engine key of a record or hint into `out`, reusing its memory. Records sort before
+/// hints, and then by hint target, slot, hash, key length and key; see comes_before().
 void encode_stored_key(const KeyRef& key, std::string* out);
 
-/// Reads a stored key of a record or a hint. False where it is malformed or slot and hash are not
-/// the key's: damaged. `key` views `stored`.
+/// Decodes an engine key. Returns false if it is malformed or its slot or hash does not match the
+/// key name. `key` points into `stored`.
 [[nodiscard]] bool decode_stored_key(std::string_view stored, const KeyPartitions& partitions,
                                      KeyRef* key);
 
-/// KeyRef::hash of the stored key of a record or a hint, unchecked; 0 for any other.
+/// Extracts the key hash from the engine key of a record or hint without verifying it. Returns 0
+/// for other kinds.
 [[nodiscard]] uint64_t hash_in_stored_key(std::string_view stored);
 
-/// The order of stored keys.
+/// Returns true if `a` sorts before `b` in the engine.
 [[nodiscard]] bool comes_before(const KeyRef& a, const KeyRef& b);
 
 /// Stored keys k with begin <= k < end, compared as bytes.
@@ -50,21 +52,21 @@ struct StoredKeyRange {
   std::string end;
 };
 
-/// All records of a partition; `partition` < the count; it has those of
-/// other layers with the same slots among them.
+/// Returns the key range of a valid partition's records. It also covers partitions in other
+/// ring layers that share the same slots.
 [[nodiscard]] StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitions);
 
-/// The round marks of all partitions (KeyRef::round_mark()).
+/// Returns the key range that stores each partition's reap round (KeyRef::round_mark()).
 [[nodiscard]] StoredKeyRange all_round_marks_range();
 
-/// The log records of all partitions (KeyRef::log_record()).
+/// Returns the key range of all partitions' replicated logs (KeyRef::log_record()).
 [[nodiscard]] StoredKeyRange all_log_records_range();
 
-/// All hints, whoever they are for.
+/// Returns the key range of the hints for all nodes.
 [[nodiscard]] StoredKeyRange all_hints_range();
 
-/// The records (or a node's hints) of a partition's slots, whatever their layer, from `range`'s
-/// position on. Empty (begin >= end) where the position is past the partition.
+/// Returns the key range of the records or hints that `range` requests, across all ring
+/// layers. It is empty (begin >= end) if the start position is past the partition.
 [[nodiscard]] StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions);
 
 }  // namespace kindred

@@ -11,10 +11,10 @@ namespace kindred {
 
 namespace {
 
-/// Records are at hand only where they can be traced.
+/// The cache needs the block index to find the block that owns a record.
 [[maybe_unused]] const bool kAreBlocksTraced = (trace_large_blocks(), true);
 
-/// Mostly the very same bytes, or those that the record was made of.
+/// Compares two values. Pointer checks usually avoid comparing the bytes.
 bool has_same_value(const CheckedRecord& checked, std::string_view in_record,
                     std::string_view value) {
   const std::string_view record = checked.record.bytes();
@@ -76,7 +76,8 @@ bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* sta
   return true;
 }
 
-// Not elements: a collection is kept for long, and one of them would keep a full record alive.
+// Collection elements are not shared, because one long-lived element would keep the entire record
+// in memory.
 void share_strings(State* state) {
   for (Sibling& sibling : state->siblings) {
     if (sibling.type == kTypeString && !sibling.value.is_owned()) {

@@ -12,11 +12,13 @@ namespace kindred {
 /// A large record whose checksum is known to be right.
 struct CheckedRecord {
   uint64_t key_hash = 0;
-  Value record;                      // owned
-  const char* source_end = nullptr;  // of the record whose last value it has a copy of
+  Value record;  // Owns the record's bytes.
+  /// If the record's last value was copied from another record, this points to the end of that
+  /// source.
+  const char* source_end = nullptr;
 };
 
-/// Whether a state has a value that is worth not being copied.
+/// Returns true if any sibling's value is large enough to share instead of copying.
 [[nodiscard]] inline bool has_large_value(const State& state) {
   for (const Sibling& sibling : state.siblings) {
     if (sibling.value.size() >= kLargeValueBytes) {
@@ -26,22 +28,22 @@ struct CheckedRecord {
   return false;
 }
 
-/// Makes the state's large strings share the blocks that they lie in.
+/// Makes the state's large strings hold references to the blocks that contain them.
 void share_strings(State* state);
 
-/// The large records that a worker has in hand during one turn of its loop: none of them is made
-/// again, and no checksum is computed twice. One thread. docs/design/large-values.md
+/// Caches the large records that a worker handles in one event loop iteration, so that none is
+/// encoded or checksummed twice. Not thread-safe. See docs/design/large-values.md.
 class LargeRecords {
  public:
   void add(CheckedRecord checked) { checked_.push_back(std::move(checked)); }
-  /// Ends the life of all views that were handed out.
+  /// Empties the cache and invalidates all views returned from it.
   void clear() { checked_.clear(); }
 
-  /// The state's record if that is in hand already; else empty.
+  /// Returns the cached encoding of `state`, or an empty view.
   [[nodiscard]] std::string_view find(const KeyRef& key, const State& state) const;
-  /// That, or what encode_large_record() makes, which is added.
+  /// Returns the encoding of `state`, creating and caching it if necessary.
   [[nodiscard]] std::string_view encode(const KeyRef& key, const State& state);
-  /// As decode_record(). Large strings share the record's memory where that is a block.
+  /// Like decode_record(), but if the record is in a ByteBlock, large strings share that block.
   [[nodiscard]] bool decode(const KeyRef& key, std::string_view record, State* state);
 
  private:

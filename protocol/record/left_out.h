@@ -9,13 +9,13 @@
 
 namespace kindred {
 
-/// While one lives, store_load() on its thread copies no large bytes. It leaves their places empty
-/// and notes them here, so that they can be sent from where they lie.
+/// While this object exists, store_load() on the same thread does not copy large values. It leaves
+/// gaps in the output and records them here, so the values can be sent from their original buffers.
 class LeftOut {
  public:
   struct Gap {
     const char* at = nullptr;
-    Value bytes;  // owned
+    Value bytes;  // Owns the bytes that belong in the gap.
   };
 
   LeftOut() { current() = this; }
@@ -23,7 +23,7 @@ class LeftOut {
   LeftOut(const LeftOut&) = delete;
   LeftOut& operator=(const LeftOut&) = delete;
 
-  /// In the order in which they were left.
+  /// Returns the gaps in the order they were written.
   const std::vector<Gap>& gaps() const { return gaps_; }
 
  private:
@@ -44,7 +44,7 @@ class LeftOut {
   std::vector<Gap> gaps_;
 };
 
-/// store_bytes() for a value or a record, which may be large.
+/// Like store_bytes(), but skips copying a large value while a `LeftOut` exists.
 inline char* store_load(char* to, std::string_view bytes) {
   return bytes.size() < kLargeValueBytes ? store_bytes(to, bytes) : LeftOut::store_large(to, bytes);
 }

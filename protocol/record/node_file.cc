@@ -14,15 +14,17 @@ namespace {
 
 constexpr std::string_view kNodeFileMagic = "KINDREDC";
 constexpr uint16_t kNodeFileVersion = 5;
-constexpr uint16_t kVersionWithoutDatabases = 4;  // is written where it can say all
-constexpr uint16_t kVersionWithoutLayers = 3;     // can still be read, as can
+// This older version is still written if no newer field is needed.
+constexpr uint16_t kVersionWithoutDatabases = 4;
+// This version and the following ones are read but never written.
+constexpr uint16_t kVersionWithoutLayers = 3;
 constexpr uint16_t kVersionWithoutKeyspaces = 2;
 constexpr uint16_t kVersionWithoutMoves = 1;
 constexpr size_t kNodeFileChecksumBytes = 8;
-// Two ids, four empty texts, two ports, a weight.
+// The smallest encoded member has two ids, four empty strings, two ports and a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
-constexpr uint8_t kMemberIsLeaving = 1;  // a member's flags
-constexpr uint8_t kHasRegisters = 1;     // a keyspace's flags
+constexpr uint8_t kMemberIsLeaving = 1;  // A bit in a member's flag byte.
+constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 
 void write_address(ByteWriter& writer, const Address& address) {
@@ -61,7 +63,7 @@ void write_moves(ByteWriter& writer, const std::vector<Move>& moves) {
   }
 }
 
-/// Neighbours mostly changed in the same epoch: written as runs.
+/// Run-length encodes the partition epochs, because adjacent partitions usually share one.
 void write_epochs(ByteWriter& writer, const std::vector<uint64_t>& epochs) {
   for (size_t begin = 0; begin < epochs.size();) {
     size_t end = begin + 1;
@@ -125,7 +127,8 @@ void write_users(ByteWriter& writer, const std::vector<CommittedUser>& users) {
   }
 }
 
-/// Whether it says what nodes without databases can't read, or would get wrong.
+/// Returns true if the configuration uses databases, colocation or key migration, which need the
+/// newest format.
 bool needs_databases(const ClusterDocument& cluster) {
   return !cluster.databases.empty() || cluster.regrouping.is_under_way() ||
          std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
@@ -179,7 +182,7 @@ Member read_member(ByteReader& reader) {
   return member;
 }
 
-/// A ring's fields; how many layers it has comes later.
+/// The ring's fields, held until the number of layers has been read later in the input.
 struct RingFields {
   uint32_t partition_count = 0;
   uint32_t replicas = 0;
@@ -337,7 +340,7 @@ void read_databases(ByteReader& reader, ClusterDocument* cluster) {
   regrouping.other = read_keyspaces(reader, kNodeFileVersion);
 }
 
-/// What came to be behind the ring, version by version.
+/// Reads the fields that successive format versions appended after the ring.
 void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
                        ClusterDocument* cluster) {
   if (version == kVersionWithoutMoves) {

@@ -8,23 +8,25 @@
 
 namespace kindred {
 
-/// Bounds of a cluster document: more is refused by decode_cluster(). Encoding asserts none.
+/// Size limits of a cluster configuration. decode_cluster() enforces them, but encode_cluster()
+/// does not.
 inline constexpr size_t kClusterMembersMax = 1024;
 inline constexpr size_t kClusterTagKeysMax = 8;
-inline constexpr size_t kClusterTextBytesMax = 255;  // names, zones, hosts
+inline constexpr size_t kClusterTextBytesMax = 255;  // The limit for node names, zones and hosts.
 
-/// Replaces `out` by the bytes of `cluster`, the same in a file and in a frame: magic, version,
-/// fields, checksum (docs/design/formats.md). Any thread.
+/// Encodes the cluster configuration into `out`, for files and frames alike: magic, version, fields
+/// and checksum (see docs/design/formats.md). Thread-safe.
 void encode_cluster(const ClusterDocument& cluster, std::string* out);
 
 enum class ClusterBytes : uint8_t {
   kValid,
-  kForeign,       // not such a document at all
+  kForeign,  // The bytes are not a cluster configuration.
   kVersionNewer,  // written by a later version of the program
-  kDamaged,       // cut off, checksum wrong, or fields that no encoder writes
+  kDamaged,  // The input is truncated, fails its checksum or has invalid fields.
 };
 
-/// `cluster` is unspecified unless the result is kValid. Any thread.
+/// Decodes a cluster configuration. `cluster` is unspecified unless the result is kValid.
+/// Thread-safe.
 [[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes, ClusterDocument* cluster);
 
 }  // namespace kindred

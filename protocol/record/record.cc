@@ -16,14 +16,14 @@ uint32_t checksum(uint64_t key_hash, uint64_t state_hash) {
   return static_cast<uint32_t>(sum ^ (sum >> 32));
 }
 
-/// `to`: the record, whose state stands; it ends at `end`.
+/// Writes the checksum of the record in [to, end), whose state has already been encoded.
 std::string_view seal_record(const KeyRef& key, char* to, const char* end) {
   const std::string_view record(to, static_cast<size_t>(end - to));
   store_le(to, checksum(key.hash, hash64({to + kRecordChecksumBytes, end})));
   return record;
 }
 
-/// For threads beside a worker: it gets their core between the pieces.
+/// Copies in chunks and yields between them, so that a worker on the same core is not starved.
 char* store_giving_way(char* to, std::string_view bytes) {
   for (; bytes.size() > kLargeValueBytes; bytes.remove_prefix(kLargeValueBytes)) {
     to = store_bytes(to, bytes.substr(0, kLargeValueBytes));
@@ -32,7 +32,7 @@ char* store_giving_way(char* to, std::string_view bytes) {
   return store_bytes(to, bytes);
 }
 
-/// The same for the checksum that a record should have.
+/// Computes a record's checksum in chunks, yielding between them.
 uint32_t checksum_giving_way(const KeyRef& key, std::string_view record) {
   constexpr size_t kPieceBytes = size_t{1} << 20;
   HashStream hash;
@@ -72,7 +72,8 @@ std::string record_head(const State& state) {
           kHeadRoomBytes) {
     return {};
   }
-  // The last value ends the record, and its length is told nowhere.
+  // The last value ends the record and has no length prefix, so encoding without it gives exactly
+  // the header.
   State bare = state;
   bare.siblings.back().value = Value();
   std::string head(state_bytes_max(bare), '\0');

@@ -8,39 +8,43 @@
 
 namespace kindred {
 
-/// Bytes that a record has before its state: a checksum bound to the key.
+/// The size of the checksum that starts each record. The checksum also covers the key's hash.
 inline constexpr size_t kRecordChecksumBytes = 4;
 
-/// Replaces `out` by the canonical record of `state`, a key's state as engines and peers keep it;
-/// its memory is used again, and keeping its length until the next call saves clearing it. A state
-/// never written is the empty record. Only key.hash is read of the key. Any thread.
+/// Encodes a key's state into `out` as a record, the canonical form used on disk and between nodes.
+/// A state that was never written becomes an empty record. Only `key.hash` is used. Reusing `out`
+/// without clearing it avoids zero-filling. Thread-safe.
 void encode_record(const KeyRef& key, const State& state, std::string* out);
-/// The same at the start of `room`, which grows where it has to and never shrinks.
+/// Like encode_record(), but returns a view of the buffer `room`, which grows as needed and never
+/// shrinks.
 [[nodiscard]] std::string_view encode_record_in(const KeyRef& key, const State& state,
                                                 std::string* room);
 
-/// The same for a state with large values, in memory that can be shared. Not for one never written.
-/// Where the last value has room in front (Value::widened()), the record is made around it.
+/// Encodes a written state with large values into a shareable block. If the last value has spare
+/// space in front (see Value::widened()), the record is built in place without copying that value.
 [[nodiscard]] Value encode_large_record(const KeyRef& key, const State& state);
-/// Whether that is so, as of now.
+/// Returns true if encode_large_record() can currently build the record in place.
 [[nodiscard]] bool can_be_made_in_place(const State& state);
 
-/// The bytes of a state's record between the checksum and its last value. Empty where it has no
-/// value, or they would not fit into kHeadRoomBytes.
+/// Returns the part of the record between the checksum and the last value. Returns an empty string
+/// if there is no value or that part may exceed kHeadRoomBytes.
 [[nodiscard]] std::string record_head(const State& state);
 
-/// Whether the record has the checksum that it should have as the key's.
+/// Verifies the record's checksum against its contents and `key`.
 [[nodiscard]] bool has_right_checksum(const KeyRef& key, std::string_view record);
-/// The same for storage threads: it gives way to others between the pieces.
+/// Like has_right_checksum(), but yields the CPU between chunks. Intended for storage threads.
 [[nodiscard]] bool is_sound_large_record(const KeyRef& key, std::string_view record);
 
-/// A hint's record as the key's owners would hold it. Empty where it is that already.
+/// Converts a hint's record into the form that replicas store by removing its reap round. Returns
+/// an empty value if it has no round. Yields the CPU while copying.
 [[nodiscard]] Value record_without_round(const KeyRef& key, std::string_view record);
-/// Of a large one. Both are for storage threads, and give way to others as they copy.
+/// Returns an owned copy of a large record, or shares its block if possible. Yields the CPU while
+/// copying.
 [[nodiscard]] Value copy_of_record(std::string_view record);
 
-/// Reads a record. False where it is damaged, another key's or not canonical; `state` is then
-/// unspecified. Values borrow `record`. Only key.hash is read of the key. Any thread.
+/// Decodes a record into `state`, whose values point into `record`. Returns false, leaving `state`
+/// unspecified, if the record is corrupt, not canonical or belongs to another key. Only `key.hash`
+/// is used. Thread-safe.
 [[nodiscard]] bool decode_record(const KeyRef& key, std::string_view record, State* state);
 
 }  // namespace kindred

@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-// Another digest of states, or another order of leaves, is another version too.
+// Increase this version also when the state digest or the order of Merkle leaves changes.
 constexpr uint8_t kSaveVersion = 2;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
 constexpr size_t kSaveChecksumBytes = 8;
@@ -23,7 +23,7 @@ void add_save_checksum(std::string* out) {
   ByteWriter(out).u64(hash64(*out));
 }
 
-/// What stands before a checksum that holds; empty where it does not.
+/// Returns the bytes without their trailing checksum, or an empty view if the checksum is wrong.
 std::string_view checked_content(std::string_view bytes) {
   if (bytes.size() < kSaveChecksumBytes) {
     return {};

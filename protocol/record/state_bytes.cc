@@ -13,23 +13,23 @@ namespace kindred {
 namespace {
 
 constexpr uint8_t kFormat = 1;
-// A hint's: its reap round (u64) follows, then the state as in format 1.
+// The format of hints: a u64 reap round followed by the state in format 1.
 constexpr uint8_t kFormatWithRound = 2;
 constexpr size_t kRoundBytes = 1 + sizeof(uint64_t);
 
-// Shape byte: bits 0-2 number of vector entries, 3 single dots follow, 4-5 number of siblings,
-// 6-7 where the floor is. A number that its bits can't hold has them all set, and what is above
-// that follows as a varint; so each number has one encoding.
+// The shape byte holds the number of version vector entries (bits 0-2), a flag for individual dots
+// (bit 3), the number of siblings (bits 4-5) and the floor's encoding (bits 6-7). If a count's bits
+// are all set, the remainder follows as a varint.
 constexpr unsigned kManyEntries = 7;
 constexpr unsigned kHasDots = 1U << 3;
 constexpr unsigned kSiblingsShift = 4;
 constexpr unsigned kManySiblings = 3;
 constexpr unsigned kFloorShift = 6;
 
-// The first that fits is the canonical one.
+// The ways to encode the floor dot. The canonical encoding uses the first one that applies.
 enum class FloorPlace : uint8_t { kNone = 0, kLastSibling, kReference, kExplicit };
 
-// Head byte of a sibling: these flags, above them the index of its reference.
+// A sibling's header byte holds these flags, and its Reference index in the upper four bits.
 constexpr unsigned kIsRegister = 1U << 0;
 constexpr unsigned kHasExpiry = 1U << 1;
 constexpr unsigned kHasType = 1U << 2;
@@ -37,10 +37,9 @@ constexpr unsigned kIsOlder = 1U << 3;
 constexpr unsigned kIndexShift = 4;
 constexpr unsigned kLargeIndex = 15;
 
-// What SETs leave behind, by far the most of all states: a few entries, no single dots, and one
-// string that never expires, a register under one of the entries with the floor at it. These are
-// read and written in a straight line; to all others, and to damaged bytes, that says no and leaves
-// them to the general way.
+// The shape of the state that a plain SET leaves, which is by far the most common: a few vector
+// entries, no individual dots, and one string without a TTL whose dot is the floor. It has a fast
+// path. All other input, including corrupt input, goes to the general code.
 constexpr unsigned kPlainShape =
     (1U << kSiblingsShift) | (static_cast<unsigned>(FloorPlace::kLastSibling) << kFloorShift);
 constexpr unsigned kHeadFlags = (1U << kIndexShift) - 1;
@@ -49,8 +48,9 @@ constexpr size_t kSiblingHeadBytesMax = 1 + kVarintBytesMax + 1 + 8 + 8 + kVarin
 constexpr size_t kFixedBytesMax =
     kRoundBytes + 2 + 3 * kVarintBytesMax + kDotBytes + kVarintBytesMax;
 
-// A dot that the context covers, told by its place there: the vector's entries count from zero,
-// the single dots after them. An older dot has the entry's actor and a stamp of its own below it.
+// Identifies a dot by its index in the causal context, counting vector entries first and then
+// individual dots. If `is_older` is set, the dot has that entry's actor and an earlier timestamp,
+// which is stored separately.
 struct Reference {
   size_t index = 0;
   bool is_older = false;
@@ -73,7 +73,8 @@ bool find_reference(const CausalContext& context, const Dot& dot, Reference* ref
   return true;
 }
 
-// Reads the stamp of an older dot. False where nothing has that index or the stamp isn't older.
+// Resolves a Reference to a dot, reading its timestamp if `is_older` is set. Returns false if the
+// index or the timestamp is invalid.
 bool resolve(ByteReader& reader, const CausalContext& context, uint64_t index, bool is_older,
              Dot* dot) {
   const auto vector = context.vector();
@@ -134,7 +135,7 @@ char* store_sibling_head(char* to, const CausalContext& context, const Sibling& 
   return sibling.expire_at_ms != 0 ? store_le(to, sibling.expire_at_ms) : to;
 }
 
-// One pass over a state's bytes, which refuses as soon as it can.
+// Decodes a state in one pass, stopping at the first error.
 class StateLoader {
  public:
   StateLoader(std::string_view bytes, State* state) : reader_(bytes), state_(*state) {}
@@ -152,7 +153,8 @@ class StateLoader {
   }
 
  private:
-  // A count or index of which the shape or head byte holds `bits`.
+  // Returns the number packed in `bits`, plus a following varint if `bits` has its maximum value
+  // `many`.
   uint64_t number(unsigned bits, unsigned many) {
     if (bits < many) {
       return bits;
@@ -182,10 +184,12 @@ class StateLoader {
 
   bool load_siblings(uint64_t count) {
     state_.siblings.clear();
-    constexpr size_t kSiblingBytesMin = 2;  // so damaged bytes ask for no more than they could hold
+    // Bounds the allocation by the input size, in case the count is corrupt.
+    constexpr size_t kSiblingBytesMin = 2;
     state_.siblings.reserve(std::min<uint64_t>(count, reader_.remaining() / kSiblingBytesMin + 1));
     for (uint64_t i = 0; i < count; ++i) {
-      const unsigned head = reader_.u8();  // fails where the input has ended, so none is made
+      // Fails at the end of the input, before another sibling is allocated.
+      const unsigned head = reader_.u8();
       if (!reader_.ok() || !load_sibling(head, i + 1 == count, &state_.siblings.emplace_back())) {
         return false;
       }
@@ -213,8 +217,8 @@ class StateLoader {
            ((head & kHasExpiry) != 0) == (sibling->expire_at_ms != 0);
   }
 
-  // Takes the floor from the last sibling where it is told so; refuses a floor told otherwise than
-  // place_of_floor() does, and registers under it.
+  // Resolves a kLastSibling floor. Returns false if the floor's encoding is not the one that
+  // place_of_floor() chooses, or if a register sibling is below the floor.
   bool is_floor_canonical() {
     if (floor_place() == FloorPlace::kLastSibling) {
       if (state_.siblings.empty()) {
@@ -272,7 +276,7 @@ bool load_plain_register(std::string_view bytes, State* state) {
   return true;
 }
 
-// Null where the state is no plain register.
+// The fast path for kPlainShape. Returns null if the state has another shape.
 char* store_plain_register(char* to, const State& state) {
   const auto entries = state.context.vector();
   if (state.siblings.size() != 1 || entries.size() >= kManyEntries ||

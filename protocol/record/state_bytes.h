@@ -7,24 +7,24 @@
 
 namespace kindred {
 
-/// The canonical bytes of a state, without checksum: equal states are equal bytes, and no other
-/// bytes are read back (docs/design/formats.md). Any thread.
+/// The canonical encoding of a key's state, without a checksum (see docs/design/formats.md). Each
+/// state has exactly one valid encoding. All functions are thread-safe.
 
-/// Room that store_state() needs at most.
+/// Returns an upper bound on the bytes that store_state() writes.
 [[nodiscard]] size_t state_bytes_max(const State& state);
 
-/// Writes the state to `to`; returns its end. The state must have been written, and its context
-/// cover its siblings: the process ends otherwise, because such a record could never be read.
+/// Writes the state to `to` and returns the end pointer. Aborts if the causal context is empty or
+/// does not cover all siblings, because such a record could not be decoded.
 char* store_state(char* to, const State& state);
 
-/// Reads a state back; values borrow `bytes`. False for anything but canonical bytes, `state` is
-/// then unspecified. Allocates no more than in proportion to `bytes`.
+/// Decodes a state whose values point into `bytes`. Returns false, leaving `state` unspecified,
+/// unless the encoding is canonical. Memory use is proportional to the input size.
 [[nodiscard]] bool load_state(std::string_view bytes, State* state);
 
-/// The bytes of the same state with round 0: the end of `bytes`, or all of them.
+/// Returns the encoded state without its reap round prefix, if it has one.
 [[nodiscard]] std::string_view state_without_round(std::string_view bytes);
 
-/// How many siblings a state has, by its first bytes alone; 0 also where they are no state's.
+/// Returns the sibling count from an encoded state's header, or 0 if the header is invalid.
 [[nodiscard]] uint64_t siblings_in_state(std::string_view bytes);
 
 }  // namespace kindred

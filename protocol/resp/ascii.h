@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-// Case and blanks of ASCII alone, whatever the locale: command names and options are ASCII.
+// Locale-independent ASCII case and whitespace helpers, for command names and options.
 
 namespace kindred {
 
@@ -16,7 +16,7 @@ constexpr char ascii_upper(char c) {
   return c >= 'a' && c <= 'z' ? static_cast<char>(c - ('a' - 'A')) : c;
 }
 
-// As C's isspace: space, \t, \n, \v, \f, \r.
+// Matches the same characters as isspace() in the C locale.
 constexpr bool is_ascii_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
 }

@@ -43,7 +43,7 @@ bool match_class(std::string_view pattern, size_t& at, char c, GlobCase letter_c
   return found != negated;
 }
 
-// Matches one byte against the element at pattern[at], which is no '*'; moves `at` past it.
+// Matches one byte against the element at pattern[at], which must not be '*', and advances `at`.
 bool match_one(std::string_view pattern, size_t& at, char c, GlobCase letter_case) {
   switch (pattern[at]) {
     case '?':

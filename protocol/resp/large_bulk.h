@@ -10,18 +10,20 @@
 
 namespace kindred {
 
-// A large argument as it arrives, in memory of its own that can become its record
-// (docs/design/large-values.md). It grows with what came, not with what was announced.
+// Receives a large argument into its own block, which can later become the stored record without a
+// copy (see docs/design/large-values.md). The block grows with the bytes received, not with the
+// announced length.
 class LargeBulk {
  public:
-  // Longer ones don't fit a block.
+  // The largest argument that fits in a ByteBlock.
   static constexpr int64_t kBytesMax = INT32_MAX;
-  // What is read at once: fresh memory is slow to touch, and others wait meanwhile.
+  // The limit for one read, because page faults on fresh memory would otherwise stall the event
+  // loop.
   static constexpr size_t kReadBytesMax = size_t{256} << 10;
-  // So much may be allocated beyond what came, or twice what came.
+  // The block grows by this amount or by twice the bytes received, whichever is larger.
   static constexpr size_t kMinGrowthBytes = size_t{64} << 10;
 
-  // `begin`: what came so far, less than `length`.
+  // `begin` holds the bytes received so far, and must be shorter than `length`.
   LargeBulk(size_t length, std::string_view begin)
       : length_(length), size_(begin.size()), block_(ByteBlock::make(granted())) {
     std::copy(begin.begin(), begin.end(), bytes());
@@ -32,20 +34,20 @@ class LargeBulk {
   size_t capacity_bytes() const { return block_->size(); }
   bool is_complete() const { return size_ == length_; }
 
-  // Room for more, never none; not once it is complete.
+  // Returns non-empty space for the next read. Must not be called once the argument is complete.
   [[nodiscard]] std::span<char> writable() {
     if (room() == 0) {
       ByteBlock::grow(&block_, granted());
     }
     return {bytes() + size_, std::min(room(), kReadBytesMax)};
   }
-  // Returns how much of `size` there was room for.
+  // Marks up to `size` bytes as received and returns the number accepted.
   size_t commit(size_t size) {
     size = std::min(size, room());
     size_ += size;
     return size;
   }
-  // Once it is complete.
+  // Returns the argument. Requires is_complete().
   Value value() const { return Value::with_room(block_, {bytes(), size_}); }
 
  private:

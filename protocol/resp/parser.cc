@@ -13,7 +13,8 @@ namespace kindred {
 
 namespace {
 
-constexpr size_t kMaxLineBytes = size_t{64} * 1024;  // an inline command, or a header
+// The limit for an inline command or a header line.
+constexpr size_t kMaxLineBytes = size_t{64} * 1024;
 constexpr size_t kMinGrowthBytes = LargeBulk::kMinGrowthBytes;
 constexpr size_t kMinCapacity = 1024;
 // A partial request up to this size is moved to the buffer's start rather than given a new buffer.
@@ -30,8 +31,8 @@ bool is_cross_protocol(std::string_view name) {
          (name.size() == 5 && equals_ignoring_case(name, "host:"));
 }
 
-// Reads a header of one to nine digits, as nearly every one is, without looking for its end first:
-// returns the byte behind it, or null if it is anything else. Reads up to kShortHeaderWindow bytes.
+// The fast path for a header with one to nine digits. Returns a pointer past the header, or null
+// for any other input. It may read up to kShortHeaderWindow bytes.
 [[gnu::always_inline]] inline const char* read_short_header(const char* at, char type,
                                                             int64_t& value) {
   auto digit = static_cast<unsigned>(at[1] - '0');
@@ -87,7 +88,7 @@ std::span<char> RequestParser::writable(size_t min_bytes) {
   return {buffer_.get() + end_, capacity_ - end_};
 }
 
-// The announced bulk leaves the buffer, unless all of it is there.
+// Moves a partially received large argument from the buffer into its own block.
 void RequestParser::begin_apart() {
   const std::string_view begin(buffer_.get() + pos_, end_ - pos_);
   if (bulk_length_ <= LargeBulk::kBytesMax && std::ssize(begin) < bulk_length_) {
@@ -98,7 +99,7 @@ void RequestParser::begin_apart() {
   }
 }
 
-// False where some of it, or of its line end, is still to come.
+// Appends the large argument to the request. Returns false if it or its CRLF is still incomplete.
 [[gnu::noinline]] bool RequestParser::finish_apart() {
   if (!arriving_->is_complete() || end_ - pos_ < 2) {
     return false;
@@ -115,14 +116,15 @@ void RequestParser::forget_apart() {
   apart_handed_out_ = 0;
 }
 
-// Whether the tail of the buffer takes all that a long bulk still lacks: it must not be copied for
-// the sake of a few bytes behind it.
+// Returns true if the rest of a long bulk string fits in the buffer. Growing the buffer would then
+// copy it needlessly.
 bool RequestParser::holds_rest_of_bulk() const {
   return bulk_length_ >= 0 && end_ - begin_ >= kMinGrowthBytes && capacity_ > end_ &&
          static_cast<size_t>(bulk_length_) + 2 <= capacity_ - pos_;
 }
 
-// What the request being received needs of the buffer, as far as it may be granted in advance.
+// Returns the capacity to reserve for the current request, limited in proportion to the bytes
+// received so far.
 size_t RequestParser::wanted_capacity(size_t min_bytes) const {
   const size_t live = end_ - begin_;
   if (bulk_length_ < 0) {
@@ -133,7 +135,8 @@ size_t RequestParser::wanted_capacity(size_t min_bytes) const {
   return std::max(live + min_bytes, std::min(needed, granted));
 }
 
-// Moves the current request to the start of a buffer of `capacity` bytes, its views with it.
+// Moves the current request to the start of a buffer of `capacity` bytes and updates its argument
+// views.
 void RequestParser::relocate(size_t capacity) {
   const size_t live = end_ - begin_;
   char* const source = buffer_.get() + begin_;
@@ -171,7 +174,7 @@ void RequestParser::commit(size_t size) {
 }
 
 size_t RequestParser::capacity_bytes() const {
-  // Those of the request being parsed are counted already: there may be thousands.
+  // Use the running total for the current request, which may have thousands of large arguments.
   size_t apart = apart_bytes_ + (arriving_ ? arriving_->capacity_bytes() - arriving_->size() : 0);
   for (size_t i = 0; i < apart_handed_out_; ++i) {
     apart += apart_[i].size();
@@ -242,7 +245,8 @@ ParseStatus RequestParser::finish_request(Request& request) {
   return ParseStatus::kRequest;
 }
 
-// What ends a request that is over-long anyway must not depend on how much of it arrived at once.
+// The size limit takes precedence over a protocol error, so that the result does not depend on read
+// boundaries.
 [[gnu::noinline]] ParseStatus RequestParser::refuse() {
   if (exceeds_request_limit(pos_ + scanned_ - begin_)) {
     return close_too_long();
@@ -270,7 +274,8 @@ ParseStatus RequestParser::wait_for_more() {
   return failure_;
 }
 
-// Names the lower limit, which is the one that it met first however its bytes were cut.
+// Reports the lower of the applicable limits, so that the message does not depend on read
+// boundaries.
 [[gnu::noinline]] ParseStatus RequestParser::close_too_long() {
   const bool is_of_stranger =
       !authenticated_ && kUnauthenticatedRequestBytes < limits_.query_buffer_limit;
@@ -283,13 +288,13 @@ ParseStatus RequestParser::wait_for_more() {
 
 [[gnu::noinline]] RequestParser::Advance RequestParser::parse_inline() {
   char* const line = buffer_.get() + pos_;
-  // A line is over-long when its first 64 KiB + 1 bytes hold no line feed, even if one follows in
-  // the same read: the verdict must not depend on how the bytes were cut.
+  // A line is too long if its first 64 KiB + 1 bytes contain no line feed, even if one follows in
+  // the same read. This keeps the result independent of read boundaries.
   const size_t window = std::min(end_ - pos_, kMaxLineBytes + 1);
   const auto* feed =
       static_cast<const char*>(std::memchr(line + scanned_, '\n', window - scanned_));
   bool hidden = false;
-  // Redis looks for the line feed as C does, so a NUL hides it; its own tests rely on that.
+  // Redis searches with strchr, so a NUL hides a later line feed. Redis's tests rely on this.
   if (feed != nullptr && std::memchr(line, '\0', static_cast<size_t>(feed - line)) != nullptr) {
     feed = nullptr;
     hidden = true;
@@ -312,8 +317,9 @@ ParseStatus RequestParser::wait_for_more() {
                                                    : fail("unbalanced quotes in request");
 }
 
-// Finds the line that starts at pos_: `length` is the offset of its '\r', which with one byte more
-// is in the buffer. kFailed, without a text, if the line is longer than a header may be.
+// Finds the end of the header line at pos_ and sets `length` to the offset of its CR. Both bytes of
+// the line ending must be buffered. Returns kFailed, without an error text, if the line is too
+// long.
 RequestParser::Advance RequestParser::find_header_end(size_t& length) {
   const char* const line = buffer_.get() + pos_;
   const size_t available = end_ - pos_;
@@ -336,7 +342,7 @@ RequestParser::Advance RequestParser::find_header_end(size_t& length) {
   }
   scanned_ = 0;
   pos_ += length + 2;
-  // What is no number becomes one that every caller refuses.
+  // An invalid number becomes INT64_MAX, which every caller rejects.
   const std::string_view digits = std::string_view(line, length).substr(length > 0 ? 1 : 0);
   value = parse_int64(digits).value_or(INT64_MAX);
   return Advance::kDone;
@@ -383,7 +389,7 @@ RequestParser::Advance RequestParser::parse_multibulk_length() {
   if (type != '$') {
     return fail(std::string("expected '$', got '") + type + "'");
   }
-  // The comparison also refuses what could not be read, whatever the limit.
+  // INT64_MAX marks an unparsable length, so reject it regardless of the limit.
   if (length < 0 || length > limits_.proto_max_bulk_len || length == INT64_MAX) {
     refused_bulk_length_ = length > 0 && length != INT64_MAX ? length : 0;
     return fail("invalid bulk length");

@@ -13,11 +13,12 @@
 
 namespace kindred {
 
-// What a client may send. Shared by the parsers of a loop, so that CONFIG SET reaches them all;
-// read when a header is parsed, on the parser's thread.
+// Limits on client requests. All parsers of an event loop share one instance and read it on that
+// thread, so CONFIG SET also affects existing connections.
 struct RequestLimits {
   int64_t proto_max_bulk_len = int64_t{512} * 1024 * 1024;
-  size_t query_buffer_limit = size_t{1024} * 1024 * 1024;  // bytes of one request
+  /// The maximum size of one request in bytes.
+  size_t query_buffer_limit = size_t{1024} * 1024 * 1024;
 };
 
 // The arguments of one request, command name first, never empty. The span is valid until the next
@@ -28,21 +29,20 @@ struct Request {
 };
 
 enum class ParseStatus : uint8_t {
-  kRequest,        // a request was parsed
-  kNeedMore,       // read more bytes
-  kError,          // send error_text() as an error reply, then close
-  kCloseSilently,  // close without a reply; error_text() is for the log
+  kRequest,  // A request was parsed.
+  kNeedMore,  // More input is needed.
+  kError,  // Send error_text() as an error reply, then close the connection.
+  kCloseSilently,  // Log error_text() and close the connection without a reply.
 };
 
-// An incremental parser of RESP requests and inline commands that owns its receive buffer and
-// copies no argument: the read() goes into writable(), the arguments are views of it. The same
-// bytes give the same requests and errors however they are cut into reads. A large argument is read
-// into memory of its own, which share() hands on.
+// An incremental parser for RESP requests and inline commands. The caller reads from the socket
+// into writable(), and arguments are returned as views of that buffer. Large arguments get their
+// own block (see LargeBulk). Results do not depend on how the input is divided into reads.
 //
-// Memory: the buffer never grows by more than max(64 KiB, twice the bytes received of the current
-// request) beyond these bytes and the room asked for, however long a bulk is announced.
+// A large announced length cannot force a large allocation. Beyond the space that the caller
+// requests, the buffer reserves at most max(64 KiB, twice the bytes received).
 //
-// One owner, one thread. Source: https://redis.io/docs/reference/protocol-spec/.
+// Not thread-safe. Source: https://redis.io/docs/reference/protocol-spec/.
 class RequestParser {
  public:
   // `limits` outlives the parser.
@@ -50,36 +50,37 @@ class RequestParser {
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
 
-  // Room at the end of the buffer: at least `min_bytes`, more if there is more or if a long bulk is
-  // on its way, less (but never none) where it takes only such a bulk. Ends the life of all views
-  // handed out.
+  // Returns space for the next read and invalidates all argument views. The space is at least
+  // `min_bytes`, except that it may be smaller, but never empty, while a large argument is
+  // arriving.
   [[nodiscard]] std::span<char> writable(size_t min_bytes);
 
-  // Says that the first `size` bytes of the last writable() were filled.
+  // Marks the first `size` bytes of the last writable() span as received.
   void commit(size_t size);
 
-  // Parses the next request. After kError or kCloseSilently it answers the same for ever.
+  // Parses the next request. kError and kCloseSilently are permanent.
   [[nodiscard]] ParseStatus next(Request& request);
 
-  // "ERR Protocol error: ..." after kError, a reason after kCloseSilently. Lives as long as the
-  // parser.
+  // Returns the error reply after kError, or the reason to log after kCloseSilently. The parser
+  // owns the text.
   std::string_view error_text() const { return error_text_; }
-  // After kError: the length of a bulk that was refused as it is above proto_max_bulk_len, which
-  // Redis's words for it don't tell. Else 0.
+  // Returns the length of a bulk string that exceeded proto_max_bulk_len, or 0. It is useful for
+  // logging, because Redis's error text omits it.
   int64_t refused_bulk_length() const { return refused_bulk_length_; }
 
-  // Until a client has authenticated (where that is required) it may send 10 arguments of 16 KiB a
-  // request. True from the start.
+  // Unauthenticated clients are limited to 10 arguments of 16 KiB each per request. A new parser
+  // counts as authenticated.
   void set_authenticated(bool authenticated) { authenticated_ = authenticated; }
 
   // Bytes received and not yet handed out as requests.
   size_t buffered_bytes() const { return end_ - begin_ + apart_bytes_; }
-  // The announced length of a large argument that is on its way; 0: none is.
+  // Returns the announced length of the large argument being received, or 0 if there is none.
   size_t arriving_bytes() const { return reads_apart() ? arriving_->length() : 0; }
   // Bytes allocated for the receive buffer and the argument views.
   size_t capacity_bytes() const;
 
-  // Frees the memory beyond `retain_bytes` if nothing is buffered. Ends the life of all views.
+  // Frees the buffers if they are empty and larger than `retain_bytes`. Invalidates all argument
+  // views.
   void shrink_idle(size_t retain_bytes = 0);
 
  private:
@@ -89,7 +90,8 @@ class RequestParser {
   Advance parse_multibulk();
   Advance parse_multibulk_length();
   Advance parse_bulk_length(int64_t& length);
-  // Reads "<type><decimal>\r\n" at pos_ and moves behind it; kFailed (too long) carries no text.
+  // Consumes a "<type><decimal>" line at pos_. If the line is too long, returns kFailed and leaves
+  // the error text to the caller.
   Advance parse_length_line(int64_t& value);
   Advance find_header_end(size_t& length);
   Advance fail(std::string_view text);
@@ -113,16 +115,18 @@ class RequestParser {
   size_t begin_ = 0;    // start of the request being parsed
   size_t pos_ = 0;      // next byte to parse
   size_t end_ = 0;      // end of the received bytes
-  size_t scanned_ = 0;  // bytes behind pos_ known to hold no line end
+  size_t scanned_ = 0;  // The number of bytes after pos_ already searched for a line ending.
   int64_t args_left_ = 0;
-  int64_t bulk_length_ = -1;  // of the announced bulk at pos_, or -1
+  int64_t bulk_length_ = -1;  // The announced length of the bulk string at pos_, or -1.
   std::vector<std::string_view> args_;
-  std::optional<LargeBulk> arriving_;  // its line end is next at pos_
-  std::vector<Value> apart_;           // large arguments that have arrived
-  size_t apart_handed_out_ = 0;        // so many of them are of finished requests
-  size_t apart_bytes_ = 0;             // of the request being parsed
+  /// The large argument being received. Its CRLF will be at pos_.
+  std::optional<LargeBulk> arriving_;
+  std::vector<Value> apart_;  // Large arguments that are complete.
+  /// The number of `apart_` entries that belong to requests already returned.
+  size_t apart_handed_out_ = 0;
+  size_t apart_bytes_ = 0;  // The bytes received for large arguments of the current request.
   bool authenticated_ = true;
-  ParseStatus failure_ = ParseStatus::kRequest;  // kError or kCloseSilently once it failed
+  ParseStatus failure_ = ParseStatus::kRequest;  // kError or kCloseSilently after a failure.
   std::string error_text_;
   int64_t refused_bulk_length_ = 0;
 };

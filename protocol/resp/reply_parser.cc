@@ -10,7 +10,7 @@ namespace kindred {
 namespace {
 
 constexpr size_t kMaxDepth = 64;
-constexpr size_t kVerbatimPrefixBytes = 4;  // "txt:"
+constexpr size_t kVerbatimPrefixBytes = 4;  // The length of a format prefix such as "txt:".
 
 }  // namespace
 

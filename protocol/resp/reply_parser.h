@@ -16,39 +16,38 @@ enum class ReplyType : uint8_t {
   kNull,
   kNullArray,
   kArray,
-  kMap,  // elements: key, value, key, value ...
+  kMap,  // `elements` holds alternating keys and values.
   kSet,
   kPush,
   kDouble,
   kBoolean,
-  kVerbatim,   // text without its format
-  kBigNumber,  // digits in text
+  kVerbatim,  // `text` holds the string without its format prefix.
+  kBigNumber,  // `text` holds the digits.
 };
 
 // One reply as a tree of values.
 struct Reply {
   ReplyType type = ReplyType::kNull;
   std::string text;
-  int64_t integer = 0;  // also 0 or 1 of a boolean
+  int64_t integer = 0;  // Also holds a boolean as 0 or 1.
   double number = 0;
   std::vector<Reply> elements;
 
   bool is_error() const { return type == ReplyType::kError; }
   bool is_null() const { return type == ReplyType::kNull || type == ReplyType::kNullArray; }
-  // The value that follows `key` in a map, or in the flat array that RESP2 makes of it; or null.
+  // Looks up `key` in a map or a flat RESP2 key-value array. Returns null if it is absent.
   const Reply* find(std::string_view key) const;
 };
 
 enum class ReplyStatus : uint8_t { kReply, kNeedMore, kError };
 
-// An incremental parser of RESP2 and RESP3 replies, for tests and tools: feed bytes, take trees.
-// It trusts the server with the size of replies, not with their depth (at most 64).
-// One owner, one thread.
+// An incremental parser of RESP2 and RESP3 replies, for tests and tools. It limits nesting to 64
+// levels but does not limit reply size. Not thread-safe.
 class ReplyParser {
  public:
   void feed(std::string_view bytes);
 
-  // Moves the next complete reply into `reply`. kError: not RESP; nothing more can be read.
+  // Moves the next complete reply into `reply`. kError means invalid RESP and is permanent.
   [[nodiscard]] ReplyStatus next(Reply& reply);
 
  private:
@@ -57,11 +56,13 @@ class ReplyParser {
     size_t missing;
   };
 
-  // Reads one element, or the head of an aggregate, into `reply`; `children` follow it.
+  // Reads one scalar or aggregate header into `reply`, and sets `children` to the number of nested
+  // elements.
   ReplyStatus read_element(Reply& reply, size_t& children);
   ReplyStatus read_sized(char type, std::string_view size, size_t line_end, Reply& reply);
   ReplyStatus read_aggregate(char type, std::string_view size, Reply& reply, size_t& children);
-  // Hangs `reply` into the open aggregates; true once the outermost is complete, which it then is.
+  // Appends `reply` to the innermost open aggregate. If that completes the top-level reply, moves
+  // it into `reply` and returns true.
   bool close(Reply& reply);
 
   std::string buffer_;

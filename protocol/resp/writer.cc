@@ -103,7 +103,8 @@ void ReplyWriter::bulk_integer(int64_t value) {
 }
 
 void ReplyWriter::null() {
-  is_resp3() ? buffer_.append("_\r\n") : buffer_.append("$-1\r\n");  // lengths are constants
+  // Two separate calls keep each length a compile-time constant.
+  is_resp3() ? buffer_.append("_\r\n") : buffer_.append("$-1\r\n");
 }
 
 void ReplyWriter::null_array() {

@@ -8,7 +8,7 @@
 
 namespace kindred {
 
-// A growable run of bytes that is not cleared as it grows. Movable; one owner.
+// A growable, move-only byte buffer that does not zero-fill new space.
 class ReplyBuffer {
  public:
   size_t size() const { return size_; }
@@ -17,7 +17,7 @@ class ReplyBuffer {
   // Valid until the next call that changes the buffer.
   std::string_view view() const { return {bytes_.get(), size_}; }
 
-  // Room for `size` bytes at the end, to be filled and then counted with commit().
+  // Returns space for `size` more bytes. Call commit() after writing them.
   char* prepare(size_t size) {
     if (capacity_ - size_ < size) [[unlikely]] {
       grow(size);
@@ -49,18 +49,19 @@ class ReplyBuffer {
 
 enum class RespVersion : uint8_t { kResp2 = 2, kResp3 = 3 };
 
-// Sends large bulks itself, from where they lie.
+// A hook that sends large bulk strings directly from their own memory, without copying them into
+// the reply buffer.
 class LargeBulkSender {
  public:
   virtual ~LargeBulkSender() = default;
-  // True: it has called bulk_around() for them. False: they are to be copied.
+  // Returns true if the sender will send `bytes` and has called bulk_around(). Otherwise the writer
+  // copies them.
   [[nodiscard]] virtual bool take_bulk(std::string_view bytes) = 0;
 };
 
-// Writes replies to the end of one contiguous buffer, so that a pipeline's replies leave in one
-// send. Shapes that RESP2 lacks turn into what Redis sends to its RESP2 clients.
-//
-// One owner, one thread. Source: https://redis.io/docs/reference/protocol-spec/.
+// Appends replies to one contiguous buffer, so that a pipeline's replies go out in one send. For
+// RESP2 clients, RESP3 types are converted as Redis converts them. Not thread-safe.
+// Source: https://redis.io/docs/reference/protocol-spec/.
 class ReplyWriter {
  public:
   explicit ReplyWriter(RespVersion version = RespVersion::kResp2) : version_(version) {}
@@ -68,10 +69,10 @@ class ReplyWriter {
   RespVersion version() const { return version_; }
   void set_version(RespVersion version) { version_ = version; }
 
-  // It outlives the writer.
+  // `sender` must outlive the writer.
   void set_large_sender(LargeBulkSender* sender) { large_sender_ = sender; }
 
-  // The bytes written so far: to be sent, cleared, cut back or swapped for another buffer.
+  // Returns the output buffer, which the caller may send, clear, truncate or swap.
   ReplyBuffer& buffer() { return buffer_; }
   const ReplyBuffer& buffer() const { return buffer_; }
   std::string_view view() const { return buffer_.view(); }
@@ -84,26 +85,28 @@ class ReplyWriter {
   void error(std::string_view text);
   void integer(int64_t value);
   void bulk(std::string_view bytes);
-  // A bulk whose `size` bytes the caller sends itself. Returns where they belong in the buffer.
+  // Writes only the framing of a bulk string whose `size` bytes the caller sends separately.
+  // Returns the buffer offset at which they belong.
   size_t bulk_around(size_t size);
-  // A bulk of decimal digits.
+  // Writes an integer as a bulk string.
   void bulk_integer(int64_t value);
   void null();
-  // RESP2 *-1.
+  // Writes a null array, which is *-1 in RESP2.
   void null_array();
   void boolean(bool value);
-  // RESP2: a bulk.
+  // Writes a double, which is a bulk string in RESP2.
   void number(double value);
-  // RESP2: a bulk. `format` is three characters, "txt" or "mkd".
+  // Writes a verbatim string, which is a bulk string in RESP2. `format` is "txt" or "mkd".
   void verbatim(std::string_view format, std::string_view text);
 
-  // Headers; as many replies as they announce follow: `size`, or twice as many for a map.
+  // These methods write aggregate headers. The caller then writes `size` elements, or `size` pairs
+  // for a map.
   void array(size_t size) { header('*', size); }
   void set(size_t size) { header(is_resp3() ? '~' : '*', size); }
   void map(size_t size) { header(is_resp3() ? '%' : '*', is_resp3() ? size : 2 * size); }
   void push(size_t size) { header(is_resp3() ? '>' : '*', size); }
 
-  // Bytes that are whole replies already.
+  // Appends replies that are already encoded.
   void raw(std::string_view bytes) { buffer_.append(bytes); }
 
  private:

@@ -6,19 +6,21 @@
 
 namespace kindred {
 
-/// Finds the large block that a view lies in. Any thread calls it, so it is the host's to provide.
-/// Without one no view is traced, and whoever keeps one copies it.
+/// Finds the large ByteBlock that contains a given range of bytes. The index must be thread-safe,
+/// so the host program provides it. Without an index, code that keeps a value has to copy its
+/// bytes.
 class BlockIndex {
  public:
   virtual ~BlockIndex() = default;
   virtual void add(ByteBlock& block) = 0;
-  /// Also of a block that was never added.
+  /// Removes the block. Removing a block that was never added is allowed.
   virtual void remove(ByteBlock& block) = 0;
-  /// Null where the bytes lie in none.
+  /// Returns the block that contains `bytes`, or null if there is none.
   virtual ByteBlock* holding(std::string_view bytes) = 0;
 };
 
-/// Before other threads use blocks. The index lives as long as the process.
+/// Installs the index, which must live as long as the process. Call this before other threads use
+/// blocks.
 void set_block_index(BlockIndex* index);
 
 }  // namespace kindred

@@ -20,8 +20,8 @@ Stamp HybridClock::next(uint64_t now_ms, Stamp above) {
     return 0;
   }
   stamp = (stamp + kStampSpacing - 1) / kStampSpacing * kStampSpacing;
-  // A stored stamp far in the future is stamped over for its own key, but does not drag the clock:
-  // the actor's stamps for one key still grow, because the next state holds this one.
+  // One key with a timestamp far in the future must not advance the clock for all keys. That key's
+  // timestamps still increase, because its next write starts from its stored state.
   if (stamp_unix_ms(stamp) <= now_ms + kJumpMsMax) {
     last_ = stamp;
   }

@@ -6,25 +6,29 @@
 
 namespace kindred {
 
-/// The time at which a step happens, given by the driver: replication code reads no clock.
+/// The current time. The server or simulator passes it into every call, because replication code
+/// never reads a clock.
 struct Now {
-  uint64_t mono_us = 0;     // monotonic; for timeouts and latencies
-  uint64_t cluster_ms = 0;  // unix milliseconds on the cluster clock; for stamps and expiry
+  uint64_t mono_us = 0;  // Monotonic time in microseconds, used for timeouts and latencies.
+  /// Unix milliseconds on the cluster clock, used for write timestamps and expiry.
+  uint64_t cluster_ms = 0;
 };
 
-/// Issues stamps: strictly growing, above every stamp they extend (hybrid logical clock, Kulkarni
-/// et al. 2014). One a shard; not thread-safe.
+/// A hybrid logical clock (Kulkarni et al., 2014), which issues increasing timestamps for writes.
+/// Each shard has its own clock. The class is not thread-safe.
 class HybridClock {
  public:
-  /// How far ahead of the cluster clock a stamp seen elsewhere may drag this clock.
+  /// The furthest that another node's timestamp may push this clock ahead of the cluster clock.
   static constexpr uint64_t kJumpMsMax = 60'000;
 
-  /// A stamp above `above`, above all stamps issued before within the jump bound, and not below
-  /// the clock. 0 where no stamp above `above` exists.
+  /// Returns a timestamp that is greater than `above` and not earlier than `now_ms`, or 0 on
+  /// overflow. The result also exceeds all earlier results, except those more than kJumpMsMax in
+  /// the future.
   [[nodiscard]] Stamp next(uint64_t now_ms, Stamp above);
-  /// Takes note of a stamp seen in a peer's message; stamps too far ahead move nothing.
+  /// Advances the clock to a timestamp received from a peer, unless that timestamp is more than
+  /// kJumpMsMax in the future.
   void observe(uint64_t now_ms, Stamp seen);
-  /// The lowest stamp that this clock may still issue is above this.
+  /// Returns the clock's current value. All future timestamps will be greater.
   Stamp highest() const { return last_; }
 
  private:

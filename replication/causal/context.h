@@ -9,9 +9,9 @@
 
 namespace kindred {
 
-/// Which events somebody knows: for each actor the highest stamp up to which it knows them all
-/// (the version vector), and single dots beyond that. Both lists are kept sorted and disjoint, so
-/// equal knowledge is equal content.
+/// The set of writes that a replica or client has seen. It consists of a version vector, which
+/// gives for each actor the timestamp up to which all writes are known, and individual dots beyond
+/// the vector. Both lists are sorted and disjoint, so contexts can be compared directly.
 class CausalContext {
  public:
   struct Entry {
@@ -24,7 +24,7 @@ class CausalContext {
   CausalContext(const CausalContext&) = default;
   CausalContext(CausalContext&&) = default;
   ~CausalContext() = default;
-  /// Keeps the room it has: contexts of requests are reused, and most have no single dots.
+  /// Copies without releasing allocated capacity, because request objects reuse their contexts.
   CausalContext& operator=(const CausalContext& other) {
     if (this != &other) {
       if (vector_.size() == 1 && other.vector_.size() == 1) [[likely]] {
@@ -38,7 +38,7 @@ class CausalContext {
     }
     return *this;
   }
-  /// What lies inside the object is cheaper copied than moved one by one.
+  /// Moves a large context, but copies one that fits the inline storage, which is faster.
   CausalContext& operator=(CausalContext&& other) noexcept {
     if (other.vector_.size() <= kEntriesInside && other.dots_.empty()) {
       return *this = std::as_const(other);
@@ -52,7 +52,7 @@ class CausalContext {
   std::span<const Entry> vector() const { return {vector_.data(), vector_.size()}; }
   std::span<const Dot> dots() const { return {dots_.data(), dots_.size()}; }
 
-  /// The vector's stamp for `actor`, 0 where it has none.
+  /// Returns the version vector's timestamp for `actor`, or 0 if it has no entry.
   Stamp stamp_of(ActorId actor) const {
     for (const Entry& entry : vector_) {
       if (entry.actor >= actor) {
@@ -63,7 +63,7 @@ class CausalContext {
   }
   bool vector_covers(const Dot& dot) const { return stamp_of(dot.actor) >= dot.stamp; }
   bool covers(const Dot& dot) const;
-  /// The highest stamp in vector and dots, 0 when empty.
+  /// Returns the highest timestamp in the context, or 0 if the context is empty.
   Stamp highest_stamp() const {
     Stamp highest = dots_.empty() ? 0 : dots_.back().stamp;
     for (const Entry& entry : vector_) {
@@ -72,22 +72,24 @@ class CausalContext {
     return highest;
   }
 
-  /// Raises the vector's entry for `actor` to at least `stamp`; drops dots that it then covers.
+  /// Raises the version vector's entry for `actor` to at least `stamp`, and drops the individual
+  /// dots that the vector now covers.
   void raise(ActorId actor, Stamp stamp);
-  /// Adds one single dot, unless it is covered already.
+  /// Adds an individual dot, unless the context already covers it.
   void add_dot(const Dot& dot);
-  /// Takes in all that `other` knows.
+  /// Merges `other` into this context, forming the union of the two.
   void join(const CausalContext& other);
   void clear() {
     vector_.clear();
     dots_.clear();
   }
 
-  /// For decoders: appends in canonical order; false (nothing changed) where the order is broken.
+  /// Decoders use these functions to append items in sorted order. They return false and change
+  /// nothing if the item is invalid or out of order.
   [[nodiscard]] bool append_entry(const Entry& entry);
   [[nodiscard]] bool append_dot(const Dot& dot);
-  /// For decoders: replaces everything by `count` entries, entry_at(0) the first; false where they
-  /// are not in canonical order, the context is then empty.
+  /// Replaces the context with the `count` decoded entries entry_at(0), entry_at(1) and so on.
+  /// Returns false and leaves the context empty if an entry is invalid or out of order.
   template <typename EntryAt>
   [[nodiscard]] bool assign_entries(size_t count, EntryAt entry_at) {
     clear();
@@ -112,8 +114,10 @@ class CausalContext {
 
   static constexpr size_t kEntriesInside = 4;
 
-  boost::container::small_vector<Entry, kEntriesInside> vector_;  // sorted by actor
-  boost::container::small_vector<Dot, 1> dots_;                   // sorted; none covered by vector_
+  /// The version vector, sorted by actor.
+  boost::container::small_vector<Entry, kEntriesInside> vector_;
+  /// The dots that `vector_` does not cover, in sorted order.
+  boost::container::small_vector<Dot, 1> dots_;
 };
 
 }  // namespace kindred

@@ -5,30 +5,32 @@
 
 namespace kindred {
 
-/// A random id that stands for one unbroken memory: one copy of one partition between two losses.
-/// Zero means "no actor". See docs/design/versions.md.
+/// A random id that identifies a writer in version vectors. An actor is one replica of one
+/// partition; the replica takes a new id whenever it may have lost data. Zero means "no actor". See
+/// docs/design/versions.md.
 using ActorId = uint64_t;
 
-/// A hybrid logical clock reading: 48 bits of unix milliseconds on the cluster clock above 16 bits
-/// of counter. One number is version counter, last-write-wins order and write time.
+/// A hybrid logical timestamp: 48 bits of Unix milliseconds on the cluster clock, followed by a
+/// 16-bit counter. It serves as the version counter, the last-write-wins order and the time of a
+/// write.
 using Stamp = uint64_t;
 
 inline constexpr unsigned kStampCounterBits = 16;
-/// New stamps are multiples of this. What lies between is free for writes that go on from one that
-/// was agreed on; older stamps may be anything.
+/// HybridClock issues only multiples of this value. Stored timestamps need not be multiples.
 inline constexpr Stamp kStampSpacing = 64;
 
-/// Unix milliseconds (cluster clock) at which `stamp` was issued.
+/// Returns the time at which `stamp` was issued, in Unix milliseconds on the cluster clock.
 constexpr uint64_t stamp_unix_ms(Stamp stamp) {
   return stamp >> kStampCounterBits;
 }
 
-/// The first stamp of a millisecond.
+/// Returns the lowest timestamp within the given millisecond.
 constexpr Stamp stamp_at_ms(uint64_t unix_ms) {
   return unix_ms << kStampCounterBits;
 }
 
-/// One write event. Ordered by stamp, then actor, so that every node picks the same winner.
+/// The unique id of one write. Dots are ordered by timestamp and then by actor, so every node picks
+/// the same winner among concurrent writes.
 struct Dot {
   Stamp stamp = 0;
   ActorId actor = 0;
@@ -37,8 +39,8 @@ struct Dot {
   friend constexpr auto operator<=>(const Dot&, const Dot&) = default;
 };
 
-/// Whether a dot that is known forbids a write under `dot` that also stamps versions with the `gap`
-/// stamps below it.
+/// Returns true if the existing dot `known` conflicts with a write that uses `dot` and the `gap`
+/// timestamps below it.
 constexpr bool is_in_the_way(const Dot& known, const Dot& dot, Stamp gap) {
   return gap == 0 ? known > dot : known != dot && known.stamp + gap >= dot.stamp;
 }

@@ -16,8 +16,8 @@ bool by_dot(const Sibling& sibling, const Dot& dot) {
 
 __extension__ typedef unsigned __int128 Wide;  // NOLINT(modernize-use-using): not of an extension
 
-/// Both halves of a product, the mixing of wyhash (Wang Yi, 2019): every write digests its key's
-/// state twice, and this is four instructions a pair.
+/// Mixes two words into a hash by XORing the halves of their product, as wyhash does (Wang Yi,
+/// 2019). Speed matters because every write hashes its key's state twice.
 uint64_t absorb(uint64_t sum, uint64_t first, uint64_t second) {
   const Wide product = Wide{first ^ 0x9e3779b97f4a7c15ULL} * Wide{second ^ sum};
   return static_cast<uint64_t>(product) ^ static_cast<uint64_t>(product >> 64);
@@ -49,7 +49,8 @@ void Lifetimes::find_ends(const State& state) {
     if (sibling.type != kTypeEnd || sibling.expire_at_ms == 0) {
       continue;
     }
-    // One without a dot is being written: it moves nothing that has come.
+    // A marker without a dot is still being written, and must not cancel an expiry that has already
+    // happened.
     const uint64_t set_ms =
         sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.dot.stamp);
     ends_.erase(std::remove_if(ends_.begin(), ends_.end(),
@@ -77,7 +78,7 @@ uint64_t Lifetimes::element_dies_at_ms(const Sibling& sibling) const {
     return kLongAgoMs;
   }
   if (sibling.dot.is_zero()) {
-    return 0;  // it is being written
+    return 0;  // The element is still being written.
   }
   for (const End& end : ends_) {
     if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms || KINDRED_BUG(end_takes_later_elements)) {
@@ -99,7 +100,7 @@ void State::own() {
     }
     return;
   }
-  // Elements of a collection share one block: they come and go together.
+  // Copy the elements of a collection into one shared block, because they are freed together.
   size_t bytes = 0;
   for (Sibling& sibling : siblings) {
     if (sibling.value.size() >= kLargeValueBytes) [[unlikely]] {
@@ -169,7 +170,7 @@ namespace {
   if (!includes_context(held.context, incoming.context)) {
     return false;
   }
-  // A sibling that the other side knows of and no longer has must go.
+  // A merge would remove any sibling that `incoming` has seen but no longer holds.
   return std::all_of(held.siblings.begin(), held.siblings.end(), [&](const Sibling& sibling) {
     return !incoming.context.covers(sibling.dot) || incoming.find(sibling.dot) != nullptr;
   });
@@ -210,7 +211,8 @@ bool includes(const State& held, const State& incoming) {
 
 [[gnu::flatten]] Digest digest(const State& state) {
   if (state.siblings.size() == 1 && state.context.dots().empty()) [[likely]] {
-    const Dot& dot = state.siblings.front().dot;  // the same, with two loops less
+    // This is a fast path with the same result as digest_of_any().
+    const Dot& dot = state.siblings.front().dot;
     return absorb(digest_of_head(state.context, state.floor), dot.actor, dot.stamp);
   }
   return digest_of_any(state);

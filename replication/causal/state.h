@@ -11,27 +11,30 @@
 
 namespace kindred {
 
-/// Payload types. Those that a node does not know are carried untouched.
+/// The values of Sibling::type. A node stores and replicates unknown types unchanged.
 inline constexpr uint8_t kTypeString = 0;
-/// Elements of a collection, each a version of its key: a hash's field with its value, a set's
-/// member, a sorted set's member with its score (types/elements.h), what stands in a list
-/// (types/list_places.h).
+/// Each element of a collection is a separate sibling of its key: a hash field with its value, a
+/// set member, a sorted set member with its score, or a list item.
 inline constexpr uint8_t kTypeHash = 1;
 inline constexpr uint8_t kTypeSet = 2;
 inline constexpr uint8_t kTypeSortedSet = 3;
 inline constexpr uint8_t kTypeList = 4;
-/// A stream's entries, groups and the rest of it (types/stream.h).
+/// A stream entry, consumer group or other piece of stream metadata (types/stream.h).
 inline constexpr uint8_t kTypeStream = 6;
-/// Says by `expire_at_ms` when the key's elements die; of several the newest counts. No value.
+/// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
+/// collection. If a key has several markers, the newest one applies.
 inline constexpr uint8_t kTypeEnd = 0xff;
 
-/// One version of a key. Its bytes never change under its dot.
+/// One version of a key, or one element of a collection. The content for a given dot never changes.
 struct Sibling {
   Dot dot;
-  uint64_t expire_at_ms = 0;  // cluster clock; 0: never
+  /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
+  uint64_t expire_at_ms = 0;
   Value value;
   uint8_t type = kTypeString;
-  bool is_register = false;  // written by SET: dropped when under the floor
+  /// True for a last-write-wins version, such as SET writes. It is dropped if its dot is below
+  /// State::floor.
+  bool is_register = false;
 
   bool expired(uint64_t now_ms) const { return expire_at_ms != 0 && expire_at_ms <= now_ms; }
   friend bool operator==(const Sibling&, const Sibling&) = default;
@@ -39,33 +42,34 @@ struct Sibling {
 
 using Siblings = boost::container::small_vector<Sibling, 1>;
 
-/// A key's full replicated state. Siblings are sorted by dot. A state with a context and no
-/// sibling is a tombstone; a state without a context is "never written".
+/// The full replicated state of a key. Siblings are sorted by dot. A state with a context but no
+/// siblings is a tombstone, and a state without a context belongs to a key that was never written.
 struct State {
   CausalContext context;
-  Dot floor;  // highest register write known; zero: none
-  /// Of a hint: the reap round that it is clean for (docs/design/reaping.md). 0 in copies. No part
-  /// of what the state says: merge() leaves it 0, includes() and digest() don't look at it.
+  Dot floor;  // The dot of the newest known last-write-wins write, or zero if there is none.
+  /// In a hint, the latest reap round whose removed data the hint is known not to contain
+  /// (docs/design/reaping.md). It is 0 in a replica's records. merge() returns 0 here, and
+  /// includes() and digest() ignore the field.
   uint64_t round = 0;
   Siblings siblings;
 
   bool never_written() const { return context.empty() && siblings.empty(); }
   const Sibling* find(const Dot& dot) const;
   bool has_live_sibling(uint64_t now_ms) const;
-  /// The highest stamp anywhere in the state: a write that extends it must stamp above this.
+  /// Returns the highest timestamp in the state. The next write must use a higher one.
   Stamp highest_stamp() const {
     const Stamp highest = std::max(context.highest_stamp(), floor.stamp);
     return siblings.empty() ? highest : std::max(highest, siblings.back().dot.stamp);
   }
-  /// Whether it was written since that stamp, and shows nothing that was written before.
+  /// Returns true if the key was written after `stamp` and has no sibling at or before `stamp`.
   bool is_newer_than(Stamp stamp) const;
-  /// The highest dot that a later read could show or that hides others: floor or sibling.
+  /// Returns the highest dot among the siblings and the floor.
   Dot highest_dot() const {
     return siblings.empty() ? floor : std::max(floor, siblings.back().dot);
   }
-  /// Keeps borrowed values past the current step.
+  /// Copies any borrowed values, so that the state can outlive the buffer it was decoded from.
   void own();
-  /// Makes it never written; keeps its memory.
+  /// Resets the state to "never written" without releasing its memory.
   void clear() {
     context.clear();
     floor = Dot{};
@@ -76,7 +80,7 @@ struct State {
   friend bool operator==(const State&, const State&) = default;
 };
 
-/// Whether there is more to the key than versions of a string.
+/// Returns true if any sibling belongs to a collection rather than a string.
 inline bool has_elements(const State& state) {
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type != kTypeString) {
@@ -86,10 +90,10 @@ inline bool has_elements(const State& state) {
   return false;
 }
 
-/// When the siblings of a state die: a string by its own expiry, elements with the ends that their
-/// collection was given (kTypeEnd). An end kills what was stamped before its time; what is later
-/// belongs to a new life of the key. It counts no more once a newer one was written before it came.
-/// Borrows nothing.
+/// Computes when each sibling of a state expires. A string has its own expiry time. A collection
+/// element expires by an expiry marker (`kTypeEnd`), but only if it was written before the marker's
+/// expiry time; later elements belong to a recreated key. A marker is cancelled if a newer one was
+/// written before it expired. The object keeps no reference to the state.
 class Lifetimes {
  public:
   explicit Lifetimes(const State& state) {
@@ -98,7 +102,8 @@ class Lifetimes {
     }
   }
 
-  /// 0: never. A kTypeEnd shows nothing, so it counts as dead ever since.
+  /// Returns the sibling's expiry time, or 0 if it never expires. An expiry marker has no visible
+  /// value, so it always counts as expired.
   uint64_t dies_at_ms(const Sibling& sibling) const {
     return sibling.type == kTypeString ? sibling.expire_at_ms : element_dies_at_ms(sibling);
   }
@@ -106,58 +111,62 @@ class Lifetimes {
     const uint64_t at_ms = dies_at_ms(sibling);
     return at_ms == 0 || at_ms > now_ms;
   }
-  /// Whether an element may be dead, or die.
+  /// Returns true if the collection has a past or future expiry time.
   bool has_ends() const { return !ends_.empty(); }
-  /// The end to come, by which the collection shows its expiry; 0: none.
+  /// Returns the collection's future expiry time, on which TTL is based, or 0 if there is none.
   uint64_t next_end_ms(uint64_t now_ms) const;
-  /// The last end that has come; 0: none.
+  /// Returns the latest expiry time that has already passed, or 0 if there is none.
   uint64_t last_end_ms(uint64_t now_ms) const;
 
  private:
   struct End {
-    uint64_t set_ms = 0;  // when it was written
+    uint64_t set_ms = 0;  // The time at which the expiry marker was written.
     uint64_t at_ms = 0;
   };
 
   void find_ends(const State& state);
   uint64_t element_dies_at_ms(const Sibling& sibling) const;
 
-  boost::container::small_vector<End, 1> ends_;  // that count, the newest last
+  /// The expiry markers that have not been cancelled, oldest first.
+  boost::container::small_vector<End, 1> ends_;
 };
 
-/// Joins two states of one key: commutative, associative, idempotent. A sibling survives if the
-/// other side has it too or the other's context does not cover its dot; contexts join; the floor is
-/// the higher one and drops registers under it (DESIGN: versions).
+/// Merges two states of one key. The operation is commutative, associative and idempotent. A
+/// sibling survives if the other state also has it or has never seen its dot. The result has the
+/// union of the contexts and the higher floor, and last-write-wins siblings below that floor are
+/// dropped (docs/design/versions.md).
 [[nodiscard]] State merge(const State& a, const State& b);
 
-/// True where merge(held, incoming) == held, found without building the merge.
+/// Returns true if merge(held, incoming) == held, without computing the merge.
 [[nodiscard]] bool includes(const State& held, const State& incoming);
-/// Whether `held` knows of all events that `incoming` knows of.
+/// Returns true if `held` covers every write that `incoming` covers.
 [[nodiscard]] bool includes_context(const CausalContext& held, const CausalContext& incoming);
 
-/// A 64-bit stand-in for (context, floor, dots): equal states have equal digests.
+/// A 64-bit hash of a state's context, floor and sibling dots. Equal states have equal digests.
 using Digest = uint64_t;
 [[nodiscard]] Digest digest(const State& state);
 
-/// From so many siblings on, a digest goes by the sum of digest_of() their dots, whatever their
-/// order: who keeps that sum need not look at all of them after each change.
+/// A state with at least this many siblings is hashed using the sum of digest_of() over its dots. A
+/// large collection can then update its digest incrementally.
 inline constexpr size_t kManyElements = 256;
 [[nodiscard]] uint64_t digest_of(const Dot& dot);
 [[nodiscard]] Digest digest_of_many(const CausalContext& context, const Dot& floor,
                                     uint64_t sum_of_dots);
 
-/// From so many siblings on, reading all of them takes longer than a request may wait.
+/// A collection with at least this many elements is called huge: reading all of it takes longer
+/// than a request should wait.
 inline constexpr size_t kHugeElements = 65'536;
 
-/// What a tombstone that all copies agree on needs no more: entries and single dots of actors that
-/// are neither in use nor of a sibling. `in_use` is sorted. True if there was any.
+/// Shrinks the context by removing actors that wrote none of the siblings and are not in the sorted
+/// list `in_use`. This is safe only if all replicas agree on the state. Returns true if anything
+/// was removed.
 bool prune(State& state, std::span<const ActorId> in_use);
 
-/// Takes away what a flush made dead: siblings stamped at or below `flush_stamp`, and everything
-/// when nothing in the state is newer. True if it changed the state.
+/// Applies a FLUSHDB or FLUSHALL by removing the siblings with timestamps up to `flush_stamp`.
+/// Resets the entire state if nothing in it is newer. Returns true if the state changed.
 bool apply_flush(State& state, Stamp flush_stamp);
 
-/// Of all its siblings.
+/// Returns the total size of the values of all siblings.
 inline size_t value_bytes(const State& state) {
   size_t bytes = 0;
   for (const Sibling& sibling : state.siblings) {

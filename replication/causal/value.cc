@@ -26,7 +26,8 @@ void set_block_index(BlockIndex* index) {
   }
 }
 
-// Whoever may read the bytes keeps their block alive: so it is not being destroyed.
+// The caller can read the bytes, so their block is still referenced and cannot be destroyed during
+// the lookup.
 boost::intrusive_ptr<ByteBlock> ByteBlock::holding(std::string_view bytes) {
   return block_index != nullptr ? block_index->holding(bytes) : nullptr;
 }
@@ -46,7 +47,8 @@ void ByteBlock::grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size) {
   *block = begin_life(memory, size);
 }
 
-// Nobody can find a small block but through a reference, so its only holder need not count.
+// Small blocks are not in the BlockIndex, so no other thread can acquire one that has a single
+// reference. Its holder can skip the atomic decrement.
 [[gnu::noinline]] void ByteBlock::release() {
   const bool is_alone =
       size_ < kLargeValueBytes && references_.load(std::memory_order_acquire) == 1;

@@ -15,27 +15,28 @@
 
 namespace kindred {
 
-/// From here on a value is worth not being copied (docs/design/large-values.md).
+/// Values of at least this size are shared instead of copied (docs/design/large-values.md).
 inline constexpr size_t kLargeValueBytes = size_t{256} << 10;
-/// From here on a copy would hold others up, so another thread makes it.
+/// Copying this many bytes would delay other requests, so a background thread does it.
 inline constexpr size_t kAsideBytesMin = size_t{4} << 20;
-/// What is kept free in front of a large value as it arrives, for the head of its record.
+/// The space reserved in front of an incoming large value, so that the record header can be added
+/// without copying the value.
 inline constexpr size_t kHeadRoomBytes = 1024;
 
-/// A reference-counted block of bytes. The count is atomic, so a block may be released on another
-/// thread than the one that made it; the bytes themselves are written once, before others read
-/// them. So a view of a large one can be traced back to it and kept, in place of a copy.
+/// A reference-counted block of bytes. The count is atomic, so any thread may release a block. The
+/// bytes are written once, before they are shared. Code that has only a view into a large block can
+/// look the block up and keep a reference instead of copying.
 class ByteBlock {
  public:
   static boost::intrusive_ptr<ByteBlock> make(uint32_t size) {
     return begin_life(allocate(nullptr, size), size);
   }
-  /// The large block that the bytes lie in; null where they lie in none.
+  /// Returns the large block that contains `bytes`, or null if there is none.
   static boost::intrusive_ptr<ByteBlock> holding(std::string_view bytes);
   /// Takes over the string's memory.
   static boost::intrusive_ptr<ByteBlock> adopt(std::string&& bytes);
-  /// Of a block from make() that nobody else holds. Its bytes stay; they may move, which the
-  /// allocator does without copying where they are many.
+  /// Enlarges an unshared block that was created by make(). The contents are preserved, but their
+  /// address may change.
   static void grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size);
 
   char* data() { return size_ == kAdopted ? adopted().data() : reinterpret_cast<char*>(this + 1); }
@@ -80,13 +81,13 @@ class ByteBlock {
   friend void intrusive_ptr_release(ByteBlock* block) { block->release(); }
 
   std::atomic<uint32_t> references_{0};
-  std::atomic<uint32_t> room_{0};  // so many of the first bytes are free
+  std::atomic<uint32_t> room_{0};  // The number of unused bytes at the start of the block.
   uint32_t size_;
 };
 
-/// Bytes of a value. Either owned (shares a ByteBlock) or borrowed: a borrowed value is a view of
-/// somebody's buffer and is good only until the step that made it ends. Whoever keeps a value past
-/// its step calls own().
+/// The bytes of a value, either owned or borrowed. An owned value holds a reference to a ByteBlock.
+/// A borrowed value is a view of another buffer and is valid only until the current call into the
+/// shard returns. Call own() to keep it longer.
 class Value {
  public:
   Value() = default;
@@ -105,7 +106,8 @@ class Value {
     return value;
   }
 
-  /// The same, where nobody reads what lies before `bytes` in `owner` any more: see widened().
+  /// Like shared(), but also marks the part of `owner` before `bytes` as unused, so that widened()
+  /// may overwrite it.
   static Value with_room(boost::intrusive_ptr<ByteBlock> owner, std::string_view bytes) {
     owner->room_.store(static_cast<uint32_t>(bytes.data() - owner->data()),
                        std::memory_order_relaxed);
@@ -118,22 +120,24 @@ class Value {
     return shared(std::move(owner), all);
   }
 
-  /// Owned where the bytes are large and lie in a block, else borrowed.
+  /// Returns an owned value if `bytes` is large and lies in a ByteBlock, and a borrowed value
+  /// otherwise.
   static Value traced(std::string_view bytes) {
     return bytes.size() < kLargeValueBytes ? borrowed(bytes)
                                            : shared(ByteBlock::holding(bytes), bytes);
   }
 
-  /// Owned, and copied only where traced() finds no block. May keep much more alive than itself:
-  /// for what is kept as long as a request lasts.
+  /// Returns an owned value, copying the bytes only if traced() finds no block. The result may keep
+  /// a much larger block alive, so hold it only for the duration of a request.
   static Value kept(std::string_view bytes);
 
-  /// Owned: of a string that is not needed any more.
+  /// Returns an owned value. A large string is moved and a small one is copied.
   static Value taken(std::string&& bytes) {
     return bytes.size() < kLargeValueBytes ? copied(bytes) : adopted(std::move(bytes));
   }
 
-  /// Owned. Large bytes that fill their block share it, which nobody can tell from a copy.
+  /// Returns an owned copy. If the bytes are large and make up much of an existing block, that
+  /// block is shared instead.
   static Value copied(std::string_view bytes) {
     Value value;
     if (bytes.size() >= kLargeValueBytes) [[unlikely]] {
@@ -154,9 +158,9 @@ class Value {
   size_t size() const { return bytes_.size(); }
   bool is_owned() const { return owner_ != nullptr || bytes_.empty(); }
 
-  /// Whether it is owned, and keeps no more than a few times its own memory alive.
+  /// Returns true if the value is owned and occupies at least a quarter of its block.
   bool fills_its_block() const { return owner_ != nullptr && owner_->size() <= 4 * bytes_.size(); }
-  /// The memory that it keeps alive.
+  /// Returns the size of the block that this value keeps alive.
   size_t block_bytes() const { return owner_ == nullptr ? 0 : owner_->size(); }
   bool shares_block_with(const Value& other) const { return owner_ == other.owner_; }
 
@@ -168,14 +172,14 @@ class Value {
   /// `part` must lie within these bytes.
   Value slice(std::string_view part) const { return shared(owner_, part); }
 
-  /// Whether widened() would find so much room, as of now.
+  /// Returns true if widened() could currently prepend `size` bytes.
   bool has_room(size_t size) const {
     const size_t room = owner_ == nullptr ? 0 : owner_->room_.load(std::memory_order_relaxed);
     return room != 0 && room >= size && bytes_.data() == owner_->data() + room;
   }
-  /// These bytes with `size` more in front of them, at `*front`, which the caller fills before
-  /// others read the result. Empty where there is no such room: only the first who asks gets it.
-  /// Any thread.
+  /// Returns this value extended by `size` bytes at the front, without copying. The caller must
+  /// fill those bytes through `*front` before sharing the result. Returns an empty value if the
+  /// block has too little space or another caller has claimed it. Any thread may call this.
   [[nodiscard]] Value widened(size_t size, char** front) const {
     if (owner_ == nullptr) {
       return {};

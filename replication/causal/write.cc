@@ -18,7 +18,7 @@ void erase_siblings(State& state, Predicate predicate) {
 
 void drop_registers_under_floor(State& state) {
   if (state.siblings.empty() || state.siblings.front().dot >= state.floor) [[likely]] {
-    return;  // they are sorted by dot: none is under it
+    return;  // Siblings are sorted by dot, so none is below the floor.
   }
   erase_siblings(state, [&state](const Sibling& sibling) {
     return sibling.is_register && sibling.dot < state.floor;
@@ -75,9 +75,9 @@ Stamp ClientContext::highest_stamp() const {
                                                const Dot& dot) {
   ClientContext result;
   result.floor = given.floor;
-  size_t room = kClientContextEntriesMax - 1;  // one is for the write's own dot
-  // Single dots first: they are what a client wrote in a row without reading, and still there. Left
-  // out, its next write would not replace its last one.
+  size_t room = kClientContextEntriesMax - 1;  // One entry is reserved for the write's own dot.
+  // Individual dots take priority. They identify the client's earlier writes since its last read,
+  // and without them its next write would not replace those versions.
   std::vector<Dot> singles;
   const auto& dots = given.covered.dots();
   for (auto single = dots.rbegin(); single != dots.rend() && room > 0; ++single) {
@@ -166,7 +166,8 @@ void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
 
 void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   Dot next{dot.stamp - stamps_of(write), dot.actor};
-  // What stays is in its order already, as a rule, and new elements lie behind it.
+  // Put the existing elements first, sorted by dot, and the new ones last. They are usually in this
+  // order already.
   const auto is_kept = [](const Sibling& sibling) { return !sibling.dot.is_zero(); };
   state.siblings = std::move(write.left);
   auto fresh = std::find_if_not(state.siblings.begin(), state.siblings.end(), is_kept);
@@ -181,16 +182,17 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
     ++next.stamp;
     state.floor = std::max(state.floor, next);
   }
-  // Elements of the life that is over may still come from elsewhere.
+  // Raise the floor, because expired elements may still arrive from other replicas.
   if (write.is_end_sure && write.ended_ms != 0 && !KINDRED_BUG(ended_elements_return)) {
-    constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();  // this floor is no write
+    // This floor does not belong to a real write.
+    constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
     state.floor = std::max(state.floor, Dot{stamp_at_ms(write.ended_ms) - 1, kNobody});
   }
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;
     fresh->dot = next;
     if (fresh->type == kTypeEnd && !KINDRED_BUG(end_below_its_stamp)) {
-      // A fast clock must not let elements outlive it.
+      // Elements written with a fast clock must not survive the key's expiry.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);
     }
   }
@@ -215,7 +217,7 @@ Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms
   const auto stays = [now_ms](const Sibling& sibling) {
     return sibling.type != kTypeString || sibling.expired(now_ms);
   };
-  // The new dots are the highest, so those that keep theirs come first.
+  // The rewritten siblings get the highest dots, so move them to the end.
   const auto moved = std::stable_partition(state.siblings.begin(), state.siblings.end(), stays);
   if (moved == state.siblings.end()) {
     return Dot{};

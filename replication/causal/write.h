@@ -7,8 +7,8 @@
 
 namespace kindred {
 
-/// What a client's context carries: what it covers, and the floor it saw (DESIGN: what a context
-/// may cover). Authenticated and encoded by protocol/context.
+/// The causal context that DGET and DPUT give to a client: the versions and the floor that the
+/// client has seen. protocol/context encodes and authenticates it.
 struct ClientContext {
   CausalContext covered;
   Dot floor;
@@ -18,15 +18,16 @@ struct ClientContext {
   friend bool operator==(const ClientContext&, const ClientContext&) = default;
 };
 
-/// Entries that a client context holds at most; siblings of actors left out stay on the next write.
+/// The maximum number of entries in a client context. The client's next write does not replace
+/// siblings whose actors were left out.
 inline constexpr size_t kClientContextEntriesMax = 64;
 
-/// DGET's context: entries for the actors of every sibling, and the floor. For a tombstone all
-/// entries of its vector.
+/// Returns the context for a DGET reply: the floor and an entry for each sibling's actor. For a
+/// tombstone, it contains the entries of the version vector.
 [[nodiscard]] ClientContext context_of_read(const State& state);
 
-/// DPUT's context: the given one plus the write's own dot as a single dot, less single dots that
-/// the coordinator's vector (`written`, the state after the write) covers.
+/// Returns the context for a DPUT reply: `given` plus the write's own dot. Individual dots of
+/// `given` are omitted if the version vector of `written`, the state after the write, covers them.
 [[nodiscard]] ClientContext context_of_put(const ClientContext& given, const State& written,
                                            const Dot& dot);
 
@@ -37,57 +38,62 @@ struct NewVersion {
   uint8_t type = kTypeString;
 };
 
-/// DPUT and DDEL: replaces exactly the versions that `context` covers. `version` null: a delete
-/// that happened at `dot`.
+/// Applies a DPUT, or a DDEL if `version` is null. It replaces exactly the versions that `context`
+/// covers.
 void apply_put(State& state, const ClientContext& context, const Dot& dot,
                const NewVersion* version);
 
-/// SET and DEL: replaces everything that the state holds and raises the floor.
+/// Applies a last-write-wins SET, or a DEL if `version` is null. It replaces all siblings and
+/// raises the floor.
 void apply_register(State& state, const Dot& dot, const NewVersion* version);
 
-/// A register write again under a higher dot, covering what the first try covered
-/// (`first_try`: the state's context just after the first write), no more.
+/// Repeats a last-write-wins write with a higher dot. `first_try` is the state's context just after
+/// the first attempt, and determines which siblings are replaced.
 void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version);
 
-/// What a command leaves of a key that is, or becomes, a collection.
+/// The result of a command that creates or modifies a collection.
 struct ElementsWrite {
-  /// All siblings that stay. Those without a dot are new.
+  /// The siblings that remain after the write. New ones have no dot yet.
   Siblings left;
-  /// It takes the place of all that the key held anywhere, as SET does; else of what was read.
+  /// If true, the write replaces the key's older content on all replicas, as SET does. Otherwise it
+  /// replaces only the siblings that were read.
   bool replaces = false;
-  /// When the last life of the key ended; 0: none has. New elements must be stamped later.
+  /// The time at which the key last expired, or 0 if it never has. New elements need later
+  /// timestamps.
   uint64_t ended_ms = 0;
-  /// A quorum showed that it has, so what belongs to it is dead wherever it is.
+  /// True if a quorum confirmed the expiry, so that all replicas may drop the expired elements.
   bool is_end_sure = false;
-  /// Where a part of the key was read: the rest goes, too.
+  /// True if the command read only a subset of the collection but also removes all other elements.
   bool drops_beside = false;
-  /// Of that rest, those that were read after all; in any order. They stay only if `left` has them.
+  /// The elements that the command read outside its initial subset, in any order. They are removed
+  /// unless `left` contains them.
   std::vector<Dot> read_beside;
 };
 
-/// How many stamps below its dot, that one included, such a write takes: each new element has one.
+/// Returns how many consecutive timestamps the write needs: one for each new element, and one more
+/// if it replaces the key.
 [[nodiscard]] Stamp stamps_of(const ElementsWrite& write);
-/// The lowest dot that it may have; 0: any.
+/// Returns the lowest timestamp that the write's dot may have, or 0 if there is no limit.
 [[nodiscard]] Stamp lowest_stamp(const ElementsWrite& write);
-/// Lets the end to come be no earlier than the dot: where clocks or dots run ahead, new elements
-/// would outlive it otherwise. May add one to stamps_of().
+/// Moves the collection's future expiry time past `stamp` if necessary. Otherwise elements written
+/// with a fast clock would survive the expiry. This may increase stamps_of() by one.
 void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
 
-/// Carries it out. Nothing in the state, or told to anybody, may be stamped above `dot` less
-/// stamps_of().
+/// Applies the write, using the stamps_of(write) timestamps that end at `dot`. All existing
+/// timestamps of the key must be lower than these.
 void apply_elements(State& state, const Dot& dot, ElementsWrite write);
 
-/// Versions of a string, expired ones too.
+/// Returns the number of string siblings, including expired ones.
 [[nodiscard]] size_t strings_in(const State& state);
-/// Versions of a string that are alive: those that EXPIRE and PERSIST write again.
+/// Returns the number of unexpired string siblings, which EXPIRE and PERSIST have to rewrite.
 [[nodiscard]] size_t living_strings(const State& state, uint64_t now_ms);
 
-/// EXPIRE, PERSIST of a string: every version alive at `now_ms` again with `expire_at_ms`, under
-/// new dots of `actor` from `first` upwards in the old order; registers stay registers and raise
-/// the floor. Expired siblings stay as they are: another node's clock may still show them. Returns
-/// the highest dot given; uses as many stamps as there are live siblings, which must exist up to
-/// the highest stamp there is. Where none lives: changes nothing, returns the zero dot.
+/// Applies EXPIRE or PERSIST to a string by rewriting each unexpired sibling with `expire_at_ms`.
+/// The siblings keep their order and get consecutive timestamps from `first`, which must not
+/// overflow. Last-write-wins siblings also raise the floor. Expired siblings are left alone,
+/// because they may still be visible on a node with a slower clock. Returns the highest new dot, or
+/// a zero dot if nothing changed.
 Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms, uint64_t now_ms);
 
 }  // namespace kindred

@@ -21,89 +21,98 @@ namespace kindred {
 
 struct CoordinatedOp;
 
-/// Tells a node's client connections apart. The requests of one take effect on each partition in
-/// the order in which they came.
+/// Identifies a client connection on this node. Within each partition, a connection's requests take
+/// effect in arrival order.
 using ConnectionId = uint64_t;
 inline constexpr ConnectionId kNoConnection = ~ConnectionId{0};
 
-/// Who waits for a request: a client of this node, or the node that passed it on.
+/// The destination of a request's reply: a local client or the node that forwarded the request.
 struct Origin {
   ClientToken client = 0;
   ConnectionId connection = kNoConnection;
-  NodeId passer = 0;  // 0: our own client
+  NodeId passer = 0;  // The node that forwarded the request, or 0 for a local client.
   MessageId passed_id = 0;
-  bool as_fallback = false;  // the passer has no whole primary in reach
+  /// True if the forwarding node cannot reach a fully bootstrapped replica.
+  bool as_fallback = false;
 
   bool passed_on() const { return passer != 0; }
 };
 
-/// A write whose turn has come (CutQueues), and the requests that were computed with it.
+/// The queued requests that were combined into one leaderless write (see CutQueues).
 struct CutTurn {
   struct Sharer {
     Origin origin;
-    Outcome outcome;  // if the write comes through
+    Outcome outcome;  // The reply to send if the combined write succeeds.
   };
   std::vector<Sharer> sharers;
 };
 
-/// A request's place among those of its connection on its partition (KeyLines).
+/// A request's position in the queue for its connection and partition (see KeyLines).
 struct LinePlace {
-  static constexpr NodeId kLeader = ~NodeId{0};  // for `runs_at`: whichever node leads
+  /// A value of `runs_at` that stands for the partition's current leader.
+  static constexpr NodeId kLeader = ~NodeId{0};
 
-  ConnectionId connection = kNoConnection;  // none: it stands in no line
-  uint16_t partition = 0;                   // in the first layer
+  /// The client connection, or kNoConnection if the request is not in a queue.
+  ConnectionId connection = kNoConnection;
+  uint16_t partition = 0;  // The first-layer partition, which depends only on the key's hash slot.
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
-  CoordinatedOp* next_line = nullptr;  // of the last one: the last of another line in its bucket
-  NodeId runs_at = 0;                  // 0: nowhere
-  uint64_t left_us = 0;                // when it last left for there; 0: never
-  bool is_overtaken = false;           // one behind it has ended, and may have taken effect
+  /// The next queue in the same hash bucket. Queues are chained through their last requests.
+  CoordinatedOp* next_line = nullptr;
+  NodeId runs_at = 0;  // The node that is running the request, or 0 if it is not running.
+  uint64_t left_us = 0;  // The time at which the request was last dispatched, or 0 if it never was.
+  /// True if a later request in the queue has finished and may have taken effect.
+  bool is_overtaken = false;
 
   bool is_under_way() const { return runs_at != 0; }
   bool is_alone() const { return before == nullptr && behind == nullptr && !is_overtaken; }
 };
 
-/// A quorum read under way (Reads).
+/// The state of a quorum read in progress (see Reads).
 struct ReadState {
   enum class Phase : uint8_t {
-    kLoading,   // waits for what this node holds
-    kAsking,    // waits for replicas' answers
-    kAnswered,  // the client has its answer; late replies feed read repair
+    kLoading,  // The read is waiting for local storage.
+    kAsking,  // The read is waiting for other replicas.
+    kAnswered,  // The client has its reply. Late responses are used for read repair.
   };
-  /// A replica that was asked.
+  /// A node to which the read was sent.
   struct Asked {
     enum class Status : uint8_t {
       kWaiting,
       kDone,
       kFailed,
-      kRefused,  // goes by another epoch: to be asked again
+      kRefused,  // The node is in a different epoch and will be asked again.
     };
     NodeId node = 0;
     Status status = Status::kWaiting;
     bool full_state = false;
     bool is_fallback = false;
-    bool is_catching_up = false;  // it has answered, and differs in a large collection
-    bool is_empty = false;        // a fallback without a hint
+    /// True while differences in a large collection are being fetched from the node.
+    bool is_catching_up = false;
+    bool is_empty = false;  // True for a fallback node that has no hint for the key.
     Digest digest = 0;
   };
 
   Phase phase = Phase::kLoading;
   QuorumRule rule;
-  State merged;     // of all states seen so far, owned
-  Round clean = 0;  // what `merged` is clean for
+  State merged;  // The merge of all states received so far. It owns its values.
+  Round clean = 0;  // The latest reap round whose removed data `merged` is known not to contain.
   Digest local_digest = 0;
-  bool differs = false;   // somebody holds another state than this node
-  uint64_t asked_us = 0;  // when others were first asked
+  bool differs = false;  // True if another node's state differs from the local one.
+  uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
   AckSet acks;
   boost::container::small_vector<Asked, 3> asked;
-  std::vector<ReplicaReport> reports;  // kExplain
-  /// Of a large collection, what this node's copy answered when the read began: it stands if the
-  /// others hold the same.
+  std::vector<ReplicaReport> reports;  // The state of each replica, collected for DEXPLAIN.
+  /// For a large collection, the reply computed from the local replica when the read began. It is
+  /// sent if the other replicas turn out to have the same state.
   std::unique_ptr<Outcome> answer;
-  bool wants_full_states = false;  // they did not: their states are merged
-  /// Owners whose states this node's copy has taken in since the read came. They count unasked.
+  /// True if the precomputed reply was unusable, so that full states must be merged.
+  bool wants_full_states = false;
+  /// The replicas whose states were merged into the local replica after the read arrived. They
+  /// count towards the quorum without being asked again.
   std::vector<NodeId> caught_up;
-  uint64_t passed_on_ms = 0;  // by the clock of the node that passed it on; 0: none did
+  /// The forwarding node's cluster time when it sent the read, or 0 if the read was not forwarded.
+  uint64_t passed_on_ms = 0;
 
   void forget_answers() {
     answer.reset();
@@ -114,7 +123,7 @@ struct ReadState {
   }
 };
 
-/// Keeps the others' order. False where it is not among them.
+/// Removes `node` and preserves the order of the rest. Returns false if it is not in the list.
 template <typename Nodes>
 bool remove_node(Nodes& nodes, NodeId node) {
   bool is_found = false;
@@ -130,13 +139,13 @@ bool remove_node(Nodes& nodes, NodeId node) {
   return is_found;
 }
 
-/// How a plain write stands with its partition's leader (WriteOrdering).
+/// Tracks whether the partition's leader has accepted a plain write (see WriteOrdering).
 struct WriteOrder {
   enum class Phase : uint8_t {
     kCollecting,
-    kConfirming,  // the leader is asked whether it has the write
-    kOvertaken,   // the leader has a later write and has not read this one
-    kRepeating,   // the leader is asked to write it again
+    kConfirming,  // The leader has been asked whether it has the write.
+    kOvertaken,  // The leader has a later write and has not read this one.
+    kRepeating,  // The leader has been asked to repeat the write.
     kOrdered,
     kLeaderless,
     kUnknown,
@@ -145,9 +154,9 @@ struct WriteOrder {
   bool has_acks = false;
   bool has_mixed_terms = false;
   bool has_leader = false;
-  Term term = 0;  // the highest that was reported
+  Term term = 0;  // The highest leader term reported by an acknowledgement.
   uint64_t ask_at_us = 0;
-  Dot dot;  // kOrdered: the write's final dot
+  Dot dot;  // The write's final dot, valid in the phase kOrdered.
 
   void add(const ReplicateAck& ack) {
     has_mixed_terms |= has_acks && ack.term != term && !KINDRED_BUG(set_acks_of_any_term);
@@ -155,54 +164,70 @@ struct WriteOrder {
     has_leader |= ack.is_leader || KINDRED_BUG(set_without_leader);
     term = std::max(term, ack.term);
   }
-  /// Whether the acknowledgements are of one term, and include its leader if it has one.
+  /// Returns true if all acknowledgements report the same term and include that term's leader. Term
+  /// 0 has no leader.
   bool is_accepted() const { return !has_mixed_terms && (term == 0 || has_leader); }
   bool is_at_leader() const { return phase == Phase::kConfirming || phase == Phase::kRepeating; }
 };
 
-/// A write under way (Writes), with the hints for owners that lack it (WriteHints).
+/// The state of a quorum write in progress (see Writes), including the hints for replicas that
+/// missed it (see WriteHints).
 struct WriteState {
   enum class Phase : uint8_t {
-    kLoading,       // waits for what this node holds; nothing is written yet
-    kLoadingAgain,  // the same after the write was stored: it is stamped or sent once more
-    kSent,          // waits for acks
-    kSettling,      // answered; until every primary has acked or has a hint
+    kLoading,  // The key is being loaded from local storage. Nothing is written yet.
+    kLoadingAgain,  // The stored write is being reloaded to send it or to give it a new timestamp.
+    kSent,  // The write is waiting for acknowledgements.
+    /// The client has its reply, but some replica has neither acknowledged the write nor had a hint
+    /// stored for it.
+    kSettling,
   };
-  /// A fallback that was asked to keep a hint.
+  /// A fallback node (`holder`) that was asked to store a hint for a replica (`target`).
   struct HintPlace {
     NodeId target = 0;
     NodeId holder = 0;
-    bool is_over = false;  // it answered
+    bool is_over = false;  // True once the fallback node has replied or timed out.
   };
 
   Phase phase = Phase::kLoading;
   AckSet acks;
-  boost::container::small_vector<NodeId, 3> waiting;  // asked to store, not answered
-  boost::container::small_vector<NodeId, 3> refused;  // go by another epoch: to be asked again
+  /// The nodes that were sent the write and have not replied.
+  boost::container::small_vector<NodeId, 3> waiting;
+  /// The nodes that refused because they are in a different epoch. They will be asked again.
+  boost::container::small_vector<NodeId, 3> refused;
   Dot dot;
-  Dot highest;  // highest dot that an ack reported
+  Dot highest;  // The highest dot reported by an acknowledgement.
   WriteOrder order;
-  NewVersion version;      // while the write waits for acks, its value lies in kept_value
-  std::string kept_value;  // its memory is used again
+  NewVersion version;  // The version being written. Its value may point into `kept_value`.
+  std::string kept_value;  // A buffer for the value, reused between requests.
   bool has_version = false;
   bool is_register = false;
-  bool had_quorum = false;    // before it is stamped again
-  bool is_replaced = false;   // by a later one of this node that has succeeded
-  uint8_t effects = 0;        // of a SET or DPUT, by this copy
-  bool covers_read = false;   // a SET that is no register write: it replaces what it read first
-  CausalContext first_cover;  // of a register write: the state's context just after it
-  Outcome outcome;            // what to tell once the write is through
+  /// True if the write reached its quorum before it needed a new timestamp.
+  bool had_quorum = false;
+  bool is_replaced = false;  // True if a later write of the key on this node has already succeeded.
+  uint8_t effects = 0;  // The Outcome::effects of a SET or DPUT, based on the local state.
+  /// True for a SET in a keyspace without last-write-wins, which reads first and replaces the
+  /// versions it read.
+  bool covers_read = false;
+  /// The key's context just after the first attempt of a last-write-wins write.
+  CausalContext first_cover;
+  Outcome outcome;  // The reply to send when the write succeeds.
 
-  // Where this node stands in for a primary.
-  HintMark home_before;    // of its hint, before the write
-  Value home_record;       // what was stored there: the hint may be delivered meanwhile
-  Round home_clean = 0;    // what that is clean for
-  bool is_change = false;  // this node is an owner, and these two are of the change that it hints
+  // The following fields are used if this node coordinates as a fallback for an unreachable
+  // replica.
+  HintMark home_before;  // The size and age of the local hint before the write.
+  /// The stored hint record. It is kept here because the hint may be delivered and erased during
+  /// the write.
+  Value home_record;
+  Round home_clean = 0;  // The Rounds::clean value to send with `home_record`.
+  /// True if this node is a replica and `home_record` is instead a delta to send to fallback nodes.
+  bool is_change = false;
 
   boost::container::small_vector<HintPlace, 1> hints;
-  boost::container::small_vector<NodeId, 1> unhinted;  // primaries whose hint waits for a load
+  /// The replicas whose hints cannot be sent until the key has been loaded.
+  boost::container::small_vector<NodeId, 1> unhinted;
   bool loads_for_hints = false;
-  bool keeps_hints_itself = false;  // no fallback is asked any more
+  /// True if remaining hints are stored locally instead of on fallback nodes.
+  bool keeps_hints_itself = false;
 
   HintPlace* hint_place(NodeId holder) {
     const auto place = std::find_if(hints.begin(), hints.end(), [holder](const HintPlace& one) {
@@ -224,61 +249,71 @@ struct WriteState {
   }
 };
 
-/// One request under way at its coordinator, or at the node that passed it on. What only one part
-/// of the coordinator needs is in that part's state.
+/// A request in progress, either at its coordinator or at the node that forwarded it.
 struct CoordinatedOp {
   enum class Stage : uint8_t {
-    kElsewhere,  // waits for another node's outcome
-    kDelayed,    // nothing is done yet: to be placed again once the epochs may agree
-    kHeld,       // nothing is done yet: waits for others of its line. Its time stands still
-    kAtLeader,   // the Forwarder has it, and keeps its deadline
-    kBehindLog,  // nothing is done yet: waits for a log entry of its key to be decided
-    kQueued,     // nothing is done yet: waits for its turn, as owners are missing
+    kElsewhere,  // The request was forwarded and is waiting for the other node's reply.
+    /// The request has not run. It will be routed again after an epoch mismatch has had time to
+    /// resolve.
+    kDelayed,
+    kHeld,  // The request is waiting for others on its connection. Its timeout is paused.
+    kAtLeader,  // The Forwarder is sending the request to the leader and enforces its deadline.
+    kBehindLog,  // The request is waiting for a log entry on its key to be applied or discarded.
+    kQueued,  // The request is waiting in CutQueues behind another leaderless write.
     kReading,
     kWriting,
   };
   using Hook = boost::intrusive::list_member_hook<
       boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
-  /// Memory that an entry not in use holds on to for values.
+  /// The largest value buffer that is retained when this object is reused.
   static constexpr size_t kKeptBytesMax = 4096;
 
   uint64_t id = 0;
-  uint64_t arrival = 0;  // grows from request to request
+  uint64_t arrival = 0;  // A sequence number that records the order of arrival.
   Origin origin;
   OpKind kind = OpKind::kRead;
-  uint16_t flags = 0;  // the operation's
+  uint16_t flags = 0;  // A copy of Operation::flags.
   Stage stage = Stage::kElsewhere;
   KeyHolder key;
   uint64_t started_us = 0;
   uint64_t deadline_us = 0;
   QuorumSpec spec;
-  Epoch epoch = 0;  // that `quorum` and what is under way go by
+  Epoch epoch = 0;  // The partition epoch for which `quorum` was computed and messages were sent.
   ResolvedQuorum quorum;
-  Operation operation;   // as asked, owned; only where a later step needs it (keep())
-  NodeId home = 0;       // the primary that this node, a fallback, stands in for; 0: it is one
-  bool written = false;  // something was stored: from then on a failure leaves the outcome unknown
+  Operation operation;  // An owned copy of the client's operation, valid only after keep().
+  /// The replica for which this node acts as a fallback, or 0 if this node is not a fallback.
+  NodeId home = 0;
+  /// True once the write has been stored. After that, a failure means that the outcome is unknown.
+  bool written = false;
 
-  // Placing
-  boost::container::small_vector<NodeId, 3> tried;  // nodes that refused
-  bool was_refused_by_epoch = false;                // one of them only because of its epoch
-  uint64_t passed_on_us = 0;                        // when it was last, or patience began anew
-  uint64_t held_us = 0;                             // since when it is kHeld
+  // The following fields belong to `Placing`.
+  /// The nodes to which the request has already been routed.
+  boost::container::small_vector<NodeId, 3> tried;
+  bool was_refused_by_epoch = false;  // True if a node refused only because of an epoch mismatch.
+  /// The time at which the request was last forwarded or the wait for the peer was extended.
+  uint64_t passed_on_us = 0;
+  uint64_t held_us = 0;  // The time at which the request entered the stage kHeld.
   LinePlace line;
 
-  // LeaderRequests
-  Stamp leader_sequence = 0;     // of its request at the Forwarder
-  Stamp fence = 0;               // of a forwarded SET: its coordinator may not write it above this
-  bool needs_leader = false;     // a read or SET that has turned out to need the leader
-  bool is_leaderless = false;    // it has fallen back to a plain quorum
-  bool goes_on_in_cuts = false;  // computes and takes nothing: fallbacks may stand in
+  // The following fields belong to LeaderRequests.
+  Stamp leader_sequence = 0;  // The sequence number that the Forwarder assigned to the request.
+  /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
+  Stamp fence = 0;
+  /// True for a read or SET that turned out to need the partition's leader.
+  bool needs_leader = false;
+  /// True if the request is proceeding with a plain quorum because no leader is available.
+  bool is_leaderless = false;
+  /// True for an atomic command that may run without a leader, because its effect can be merged.
+  bool goes_on_in_cuts = false;
 
-  std::shared_ptr<CutTurn> turn;  // until it is answered
+  /// The batch of leaderless writes that this request leads, until it is answered.
+  std::shared_ptr<CutTurn> turn;
 
   ReadState read;
   WriteState write;
-  Hook open_register;  // among OpenRegisters
+  Hook open_register;  // The list hook for OpenRegisters.
 
-  /// What was asked under its id before counts no more.
+  /// Discards the replica responses collected so far.
   void forget_answers() {
     read.forget_answers();
     write.forget_answers();
@@ -309,7 +344,8 @@ struct CoordinatedOp {
     }
   }
 
-  /// Large values don't wait for the entry's next use.
+  /// Releases large values when the request ends, instead of holding them until this object is
+  /// reused.
   void let_go() {
     const auto is_large = [](const Value& value) { return value.size() >= kLargeValueBytes; };
     if (is_large(write.version.value)) {
@@ -335,7 +371,7 @@ struct CoordinatedOp {
     }
   }
 
-  /// Keeps what was asked for later steps.
+  /// Copies the operation, so that it remains valid after the current call.
   [[gnu::noinline]] void keep(const Operation& asked) {
     if (&asked == &operation) {
       return;
@@ -345,7 +381,7 @@ struct CoordinatedOp {
     operation.value.own();
   }
 
-  /// Keeps the version's value for a re-stamp in a later step.
+  /// Copies the value being written, in case the write must be repeated with a higher timestamp.
   void keep_version() {
     Value& value = write.version.value;
     if (!value.is_owned() && value.bytes().data() != write.kept_value.data()) {

@@ -10,10 +10,11 @@ namespace kindred {
 
 namespace {
 
-/// Nodes that handle large values are less prompt: so many more times a request's time may pass
-/// between two signs that one goes on.
+/// Nodes respond more slowly while they handle large values, so allow this many request timeouts
+/// between signs of progress.
 constexpr uint64_t kLargePatience = 2;
-/// Who waits for a request that runs elsewhere  waits for its transfers too.
+/// A forwarded request may wait this multiple of kKeyWorkUsMax, because its coordinator also has to
+/// transfer the record.
 constexpr uint64_t kKeyWorksOfRequest = 5;
 
 }  // namespace
@@ -48,7 +49,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
   if (core_.draining || requests_.size() >= core_.config.operations_max) {
     ++core_.metrics.overload_refusals;
     if (core_.draining && origin.passed_on()) {
-      return requests_.refuse(origin);  // another replica may run it
+      return requests_.refuse(origin);  // Another replica may be able to run the request.
     }
     return refuse(origin, OutcomeCode::kOverloaded);
   }
@@ -84,7 +85,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
   const uint64_t id = op.id;
   requests_.lines().enter(op, static_cast<uint16_t>(core_.partitions().first_layer(partition)));
   placing_.place(op, operation, now);
-  // What one node can answer is over by now, and needs no deadline.
+  // A request that this node could answer alone has already finished and needs no timer.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
     requests_.wake_at(*left, left->deadline_us);
   }
@@ -103,8 +104,8 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
 [[gnu::noinline]] void Coordinator::wait_for_log(CoordinatedOp& op,
                                                  const PartitionLogs::Pending& entries,
                                                  Now arrival) {
-  // Only the leader is sure to learn how a transaction ends. A forwarded SET must stay below its
-  // fence.
+  // Prefer the leader, because only it is sure to learn a prepared transaction's outcome. A
+  // forwarded SET cannot go there, because its timestamp is limited by `fence`.
   const bool may_divert =
       op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.passed_on());
   if (entries.is_prepared && may_divert && op.home == 0 && asks_for_majority(core_, op) &&
@@ -126,7 +127,8 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   });
 }
 
-/// The leader has not executed the request, and the epoch may have changed since it was sent.
+/// Routes a request again after the leader returned it unexecuted. The epoch may have changed in
+/// the meantime.
 void Coordinator::place_anew(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
@@ -166,8 +168,8 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
   }
 }
 
-/// Where SET is no register write it reads at R first, so that it replaces what a client could have
-/// seen, whichever copy coordinates; what is written at the same time stays beside it.
+/// Starts a SET. In a keyspace without last-write-wins, the SET first reads from R replicas, so
+/// that it replaces every version a client could have seen. Concurrent writes remain as siblings.
 void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now now) {
   const Keyspace* keyspace = core_.keyspace_of(operation.key.key);
   if (keyspace == nullptr || keyspace->has_registers) [[likely]] {
@@ -190,7 +192,7 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
                                     : writes_.begin_over_read(op, now);
 }
 
-/// An atomic request runs here only if it merges and no leader is available.
+/// Starts an atomic command without a leader. Only commands whose effects can be merged get here.
 [[gnu::noinline]] void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation,
                                                  Now now) {
   if (!fall_back(core_, op)) {
@@ -225,8 +227,8 @@ void Coordinator::on_new_cluster(Now now) {
   cut_writes_.queues().place_again(now);
 }
 
-/// Goes on under the partition's epoch of now. Answers of the epoch before count no more: they came
-/// from copies that may have agreed on other owners.
+/// Continues the request in the partition's current epoch. Responses from the previous epoch are
+/// discarded, because the set of replicas may have changed.
 void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
   op.epoch = core_.epoch(op.key.partition());
@@ -234,15 +236,15 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
       (op.stage == Stage::kReading && op.read.phase == ReadState::Phase::kAnswered) ||
       WriteHints::is_settling(op);
   if (was_answered) {
-    return;  // late replies are as good as before, and hints go by no epoch
+    return;  // Read repair and hints do not depend on the epoch.
   }
   if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
-    return;  // The Forwarder retries it at the next leader.
+    return;  // The Forwarder retries the request at the next leader.
   }
   const uint8_t spread_wanted = op.quorum.write.needed;
   op.quorum = quorums_.of(op.spec, op.key.ref());
   if (op.stage == Stage::kElsewhere) {
-    return;  // the node asked refuses, or does it under an epoch of its own
+    return;  // The node that received the request checks the epoch itself.
   }
   if (op.kind == OpKind::kSpread) {
     op.quorum.write.needed = spread_wanted;
@@ -252,7 +254,7 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
                 core_.copies_of(op.key.partition()), now);
   }
   if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
-    return;  // its queue or its line places it again
+    return;  // The request is routed again when it leaves its queue.
   }
   if (op.stage == Stage::kBehindLog) {
     return placing_.place_again(op, now);
@@ -361,7 +363,7 @@ void Coordinator::on_due(uint64_t id, Now now) {
   }
 }
 
-/// It was to be woken before its time is over.
+/// Handles a timer that fires before the request's deadline.
 void Coordinator::on_wait(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
   switch (op.stage) {

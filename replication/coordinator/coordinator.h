@@ -17,8 +17,8 @@
 
 namespace kindred {
 
-/// Coordinates clients' requests over the replicas of their keys (paper, section 4.5). Places each,
-/// and hands it to the part for its kind (docs/design/requests.md).
+/// Coordinates client requests across the replicas of their keys (Dynamo paper, section 4.5). It
+/// routes each request and hands it to the component for its kind (docs/design/requests.md).
 class Coordinator : private RequestRunner {
  public:
   Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups,
@@ -37,24 +37,28 @@ class Coordinator : private RequestRunner {
   void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
   void on_peer_up(Now now) { cut_writes_.queues().place_again(now); }
   void on_peer_down(NodeId peer, Now now);
-  /// Requests that wait for it go elsewhere, where this node ShardCore::gives_way().
+  /// Called when a slow load of a huge collection starts. Moves waiting reads to another replica if
+  /// ShardCore::gives_way() allows it.
   void on_long_load(Now now);
-  /// Owners changed: what waits for replicas begins again, under the new epoch's rules.
+  /// Restarts the requests whose partitions have a new epoch after a cluster configuration change.
   void on_new_cluster(Now now);
-  /// Keys may be of other partitions than before. Comes before on_new_cluster().
+  /// Recomputes each request's partition after partitions were split. Call it before
+  /// on_new_cluster().
   void on_new_partitions();
-  /// Begins the held requests whose turn has come. Returns whether there were any.
+  /// Starts the pipelined requests that no longer need to wait for others. Returns true if there
+  /// were any.
   bool begin_woken(Now now);
   bool may_have_woken() { return requests_.lines().has_woken(); }
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && cut_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
-  /// Who asked for what goes by this id; null where nothing does any more. Good until the next
-  /// step.
+  /// Returns the origin of the request with this id, or null if the request has ended. The pointer
+  /// is valid until the next call into the shard.
   const Origin* origin_of(uint64_t id);
-  /// Whether a write of the partition that is stored here may have to be sent again.
+  /// Returns true if a locally stored write in the partition may still have to be resent.
   bool is_writing(uint16_t partition) const;
-  /// Whether it holds for the first key of a request that this node has sent to a leader.
+  /// Returns true if the predicate holds for the first key of any request that this node has sent
+  /// to a leader.
   bool any_modified_key(const std::function<bool(const KeyRef&)>& holds) const;
 
  private:

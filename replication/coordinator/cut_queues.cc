@@ -39,7 +39,7 @@ void CutQueues::start_next(Queue& queue, Now now) {
   }
 }
 
-/// Those that still lack owners come back, in their order.
+/// Requests that still have no leader rejoin the queue in their original order.
 void CutQueues::place_again(Queue& queue, Now now) {
   queue.is_being_placed = true;
   queue.before_turn = 0;

@@ -14,23 +14,25 @@
 
 namespace kindred {
 
-/// Where owners are missing a write reads, stores and sends its key as a whole. So writes of a
-/// large key take turns, and those that have waited share the next one.
+/// Serialises leaderless writes to each large key. Such a write may read, store and send the entire
+/// key, so only one runs at a time, and the requests that wait are combined into the next write.
 class CutQueues {
  public:
-  /// Runs a request whose turn has come. The turn lasts until it is answered.
+  /// Starts the request at the head of a queue. The rest of the queue waits until it is answered.
   using Start = std::function<void(CoordinatedOp& op, Now now)>;
   CutQueues(Requests& requests, Placing& placing, Start start)
       : requests_(requests), placing_(placing), start_(std::move(start)) {}
 
   bool has(const CoordinatedOp& op) const { return queues_.contains(op.key.hash()); }
-  /// `op` is kept. It may start within the call.
+  /// Queues the request, which may start during this call. CoordinatedOp::keep() must have been
+  /// called.
   void add(CoordinatedOp& op, Now now);
-  /// The first request of its key that was waiting when the turn of `op` began; null: none.
+  /// Returns the next request for the same key that was already waiting when `op` started, or null.
   CoordinatedOp* behind(const CoordinatedOp& op);
 
   void tick(Now now);
-  /// Owners may be back: what comes from now on must not overtake those that wait.
+  /// Routes all waiting requests again when replicas may have returned, so that new requests cannot
+  /// overtake them.
   void place_again(Now now);
   bool idle() const { return queues_.empty(); }
 
@@ -38,7 +40,8 @@ class CutQueues {
   struct Queue {
     std::weak_ptr<CutTurn> turn;
     std::deque<uint64_t> waiting;
-    size_t before_turn = 0;  // so many of them came before it began
+    /// The number of waiting requests that arrived before the running write started.
+    size_t before_turn = 0;
     bool is_being_placed = false;
   };
 
@@ -48,7 +51,8 @@ class CutQueues {
   Requests& requests_;
   Placing& placing_;
   const Start start_;
-  std::map<uint64_t, Queue> queues_;  // by key hash: a collision only waits
+  /// The queues by key hash. A hash collision only causes extra waiting.
+  std::map<uint64_t, Queue> queues_;
 };
 
 }  // namespace kindred

@@ -18,8 +18,9 @@ namespace kindred {
 
 namespace {
 
-/// HSET, SADD, ZADD, LPUSH, RPUSH, PFADD, PFMERGE, DPUT of a field: they need nothing that is
-/// there. ZINCRBY does, and LPUSHX, and ZADD with NX, XX, GT or LT.
+/// Returns true for inserts that do not depend on the current value: HSET, SADD, ZADD, LPUSH,
+/// RPUSH, PFADD, PFMERGE and DPUT of a field. This excludes ZINCRBY, LPUSHX and ZADD with NX, XX,
+/// GT or LT.
 bool adds(const Operation& operation) {
   const auto write = element_write_of(operation);
   return write &&
@@ -31,7 +32,8 @@ bool adds(const Operation& operation) {
            (write->cursor & ~score_flag::kCountChanged) == 0));
 }
 
-/// Schedulers claim jobs by what ZREM answers, so it takes.
+/// Returns true for removals that are safe without a leader. ZREM is excluded, because job
+/// schedulers use its reply to claim a job.
 bool only_removes(const Operation& operation) {
   const auto write = element_write_of(operation);
   return write &&
@@ -40,13 +42,14 @@ bool only_removes(const Operation& operation) {
           (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
 }
 
-/// Nothing does, but for deliberate bugs.
+/// Returns false unless a planted bug is enabled.
 bool computes_in_cuts(const Operation& operation) {
   return (operation.modification == Modification::kIncrement && KINDRED_BUG(counted_in_a_cut)) ||
          (operation.modification == Modification::kSet && KINDRED_BUG(locked_in_a_cut));
 }
 
-/// Whether it can be one write with others, under their quorum and their dot.
+/// Returns true if the request can be combined with others into a single write with one quorum and
+/// one dot.
 bool shares_turns(const CoordinatedOp& op) {
   const auto write = element_write_of(op.operation);
   return op.spec.as_configured() && !(write && write->goes_alone());
@@ -92,9 +95,10 @@ bool CutWrites::may_be_large(CoordinatedOp& op) {
          state.siblings.size() >= core_.config.large_elements_min;
 }
 
-/// Computes those that waited behind `op`, which answers for them from now on.
+/// Executes the requests queued behind `op` as part of its write. They are answered when `op` is.
 void CutWrites::run_sharers(CoordinatedOp& op, const State& state, Workspace& workspace) {
-  constexpr size_t kLookedAtMax = size_t{8} << 20;  // elements: each request goes through all
+  // Limits the elements scanned per batch, since each request may scan the entire collection.
+  constexpr size_t kLookedAtMax = size_t{8} << 20;
   const auto is_string = [](const Sibling& sibling) { return sibling.type == kTypeString; };
   if (!shares_turns(op) || std::any_of(state.siblings.begin(), state.siblings.end(), is_string)) {
     return;
@@ -116,7 +120,8 @@ void CutWrites::start(CoordinatedOp& op, Now now) {
     return;
   }
   if (op.home != 0 && adds(op.operation)) {
-    // No owner is in reach, so nobody can tell what there is. It is added to that.
+    // No replica is reachable, so skip the read. The new elements are merged with the existing ones
+    // when the hint is delivered.
     op.read.merged.clear();
     op.read.clean = std::numeric_limits<Round>::max();
     return write_over_read(op, now);
@@ -143,7 +148,8 @@ void CutWrites::write_over_read(CoordinatedOp& op, Now now) {
 void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   if (op.read.clean < parts_.own.admitted(op)) {
     parts_.requests.renew(op);
-    return parts_.reads.begin(op, now);  // rounds went on since the quorum was read
+    // A reap round completed after the quorum read, so read again.
+    return parts_.reads.begin(op, now);
   }
   const LiveMark before = live_mark(local);
   State state = merge(local, op.read.merged);
@@ -165,14 +171,15 @@ void CutWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   }
 }
 
-/// The same at the cost of what it changes. False where that can't be, and nothing was done.
+/// Applies the write as a delta if this node is the only reachable replica of a large collection.
+/// Returns false, having done nothing, if that is not possible.
 bool CutWrites::apply_to_lone(CoordinatedOp& op, Now now) {
   Collection* held = parts_.own.lone_collection(op);
   if (held == nullptr || op.read.clean < parts_.own.admitted(op) || !held->takes(op.read.merged)) {
     return false;
   }
   if (op.read.merged.context.dots().size() > held->size()) {
-    return false;  // the full state makes the hints smaller
+    return false;  // The accumulated deltas are larger than the full state, so send that instead.
   }
   Collection all = *held;
   merge_into(&all, op.read.merged);
@@ -215,8 +222,8 @@ Mutation CutWrites::compute(CoordinatedOp& op, const State& state, Workspace wor
   return mutation;
 }
 
-/// Gives the write its dot, and applies it to `state`. False: there is none, and the request has
-/// ended.
+/// Assigns the write's dot and applies the mutation to `state`. Returns false if the request has
+/// ended, because it changed nothing or failed.
 bool CutWrites::give_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now) {
   WriteState& write = op.write;
   const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
@@ -229,11 +236,13 @@ bool CutWrites::give_dot(CoordinatedOp& op, Mutation mutation, State& state, Now
     parts_.repairs.send(plan, now);
     return false;
   }
-  const Stamp stamps = stamps_of(mutation.elements) + 1;  // one for an end that has to be moved
+  // Reserve one extra timestamp in case the expiry marker must be rewritten.
+  const Stamp stamps = stamps_of(mutation.elements) + 1;
   const Stamp above = std::max({state.highest_stamp(), parts_.own.log_ack(op, 0).highest.stamp,
                                 lowest_stamp(mutation.elements)});
   const Stamp stamp = core_.stamp(now, op.key.partition(), state, above + stamps);
-  if (stamp == 0 || ~stamp < state.siblings.size()) {  // an expiry takes a stamp a sibling
+  // EXPIRE needs one timestamp for each sibling.
+  if (stamp == 0 || ~stamp < state.siblings.size()) {
     parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
     return false;
   }

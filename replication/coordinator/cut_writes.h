@@ -12,13 +12,13 @@
 
 namespace kindred {
 
-/// Adding to a hash or set and taking away from it, DEL, EXPIRE and other ends of a key's time
-/// where owners are missing: they go on wherever SET does. Both sides of a cut may then count one
-/// removal, which a cart can bear. What computes or takes a value can't, and is for ModifyBatches
-/// alone.
+/// Runs mergeable writes while a partition has no leader: most collection inserts, HDEL, SREM, DEL,
+/// EXPIRE and PERSIST. They are available whenever SET is, but both sides of a network partition
+/// may report removing the same element. Commands such as INCR and LPOP cannot be merged and always
+/// need the leader.
 class CutWrites {
  public:
-  /// All of them outlive this.
+  /// The components that this class uses. They must outlive it.
   struct Parts {
     Requests& requests;
     Placing& placing;
@@ -32,7 +32,8 @@ class CutWrites {
 
   [[nodiscard]] static bool goes_on_in_cuts(const Operation& operation);
   void begin(CoordinatedOp& op, Now now);
-  /// Its quorum was read, perhaps from hints.
+  /// Applies the write after its quorum read has finished. The read may have been served from
+  /// hints.
   void write_over_read(CoordinatedOp& op, Now now);
   CutQueues& queues() { return queues_; }
   bool idle() const { return queues_.idle(); }

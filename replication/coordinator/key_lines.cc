@@ -6,7 +6,7 @@ namespace kindred {
 
 namespace {
 
-/// Whether `op` may leave for `node` while the one before it is not answered.
+/// Returns true if `op` may be sent to `node` while its predecessor is still unanswered.
 bool may_follow_in_line(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node,
                         bool may_overlap, Now now) {
   if (node == LinePlace::kLeader || before.line.runs_at == LinePlace::kLeader) {
@@ -22,7 +22,8 @@ bool may_follow_in_line(const CoordinatedOp& before, const CoordinatedOp& op, No
          KINDRED_BUG(follower_goes_its_own_way);
 }
 
-/// Of a write that was taken back: those that left with it have to be back, too.
+/// Decides whether a write that was returned unexecuted may be retried. All later writes that were
+/// sent with it must have been returned too.
 KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
   for (const CoordinatedOp* one = &op; one != nullptr && one->line.left_us != 0;
        one = one->line.behind) {
@@ -51,7 +52,8 @@ KeyLines::Turn turn_by_followers(const CoordinatedOp& op) {
   return turn;
 }
 
-/// Reads have no order among each other, so one that is asked anew holds up no other.
+/// A plain read stays marked as running. Reads are not ordered among themselves, so retrying one
+/// need not delay the others.
 void KeyLines::take_back(CoordinatedOp& op) {
   if (op.line.is_under_way() && (!is_read(op.kind) || op.line.runs_at == LinePlace::kLeader)) {
     op.line.runs_at = 0;
@@ -86,7 +88,7 @@ void KeyLines::wake(const CoordinatedOp* op) {
   }
 }
 
-/// The first of the line, unless one up to `op` is still under way.
+/// Wakes the head of the queue, unless `op` or a request before it is still running.
 void KeyLines::wake_first_of(const CoordinatedOp* op) {
   while (op != nullptr && !op->line.is_under_way() && op->line.before != nullptr) {
     op = op->line.before;

@@ -16,11 +16,11 @@ class KeyLines {
  public:
   enum class Turn : uint8_t {
     kNow,
-    kLater,  // take_woken() tells when to ask again
-    kNever,  // one behind it may have taken effect
+    kLater,  // The request must wait until take_woken() returns its id.
+    kNever,  // The request must fail, because a later one may already have taken effect.
   };
 
-  /// At the end of its line. It has to leave() before it is freed.
+  /// Appends the request to its connection's queue. Call leave() before freeing the request.
   void enter(CoordinatedOp& op, uint16_t partition) {
     const ConnectionId connection = op.origin.connection;
     if (connection == kNoConnection) {
@@ -36,8 +36,9 @@ class KeyLines {
     last = &op;
   }
 
-  /// Whether it may be run by `node`, which may be this one. After kNow it counts as under way.
-  /// With `may_overlap`, a write may follow a like one that left for the same node in this turn.
+  /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
+  /// request counts as running. With `may_overlap`, a write need not wait for one of the same kind
+  /// that was sent to the same node in this event loop iteration.
   [[nodiscard]] Turn take_turn(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
     const Turn turn =
         op.line.is_alone() ? Turn::kNow : turn_among_others(op, node, may_overlap, now);
@@ -47,10 +48,10 @@ class KeyLines {
     }
     return turn;
   }
-  /// It is not under way any more, and nothing of it was done.
+  /// Marks the request as no longer running, after it was returned unexecuted.
   void take_back(CoordinatedOp& op);
 
-  /// It is answered. Does nothing the second time.
+  /// Removes an answered request from its queue. A second call does nothing.
   void leave(CoordinatedOp& op) {
     if (op.line.connection == kNoConnection) {
       return;
@@ -64,17 +65,18 @@ class KeyLines {
   }
 
   bool has_woken() const { return !woken_.empty(); }
-  /// The id of a request that was held, and whose turn may have come. Only where has_woken().
+  /// Returns the id of a held request that may now be able to run. Requires has_woken().
   uint64_t take_woken();
 
  private:
   static constexpr size_t kBuckets = 2048;
 
   static size_t bucket_of(uint16_t partition, ConnectionId connection) {
-    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // Fibonacci hashing
+    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // The multiplier for Fibonacci hashing.
     return (partition + (connection * kSpread >> 48)) % kBuckets;
   }
-  /// Where the last of the request's line is noted; null is there if it has no line.
+  /// Returns a reference to the tail pointer of the request's queue. The pointer is null if the
+  /// queue is empty.
   CoordinatedOp*& last_of(const CoordinatedOp& op) {
     const uint16_t partition = op.line.partition;
     const ConnectionId connection = op.line.connection;
@@ -90,7 +92,8 @@ class KeyLines {
   void wake(const CoordinatedOp* op);
   void wake_first_of(const CoordinatedOp* op);
 
-  std::array<CoordinatedOp*, kBuckets> buckets_{};  // every request passes here: none allocates
+  /// A hash table of queue tails. It is intrusive, so queueing a request never allocates.
+  std::array<CoordinatedOp*, kBuckets> buckets_{};
   std::deque<uint64_t> woken_;
 };
 

@@ -10,9 +10,9 @@ namespace kindred {
 
 namespace {
 
-/// Pipelined requests of a partition wait for each other, which is cheap while other partitions
-/// keep the disks busy. If so many of them arrive within so few requests, one batch at the leader
-/// is faster.
+/// Pipelined requests on a partition normally wait for each other. If kLongRunRequests of them
+/// arrive within kLongRunSpan consecutive requests, sending them to the leader as one batch is
+/// faster.
 constexpr size_t kLongRunRequests = 4;
 constexpr uint64_t kLongRunSpan = 32;
 constexpr uint64_t kRecentWriteMs = 100;
@@ -61,8 +61,8 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   if (op.kind == OpKind::kModify) {
     return node == core_.self;
   }
-  // In these cases no SET is handed to a leader, where it could end up after the one behind it.
-  // Another coordinator may reach a majority that this node does not.
+  // SETs may overlap only if none can be handed to a leader, which could reorder them. The lack of
+  // a majority proves this only locally, because another coordinator may still reach one.
   const bool is_lone =
       node == core_.self && core_.copies_of(partition) == 1 && !core_.is_moving(partition);
   return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
@@ -96,7 +96,8 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
                                 : starts_long_run(op)) {
     return true;
   }
-  // While a large collection is being written, its replicas differ for every quorum read.
+  // Read a recently written large collection at the leader, because a quorum read would keep
+  // finding that its replicas differ.
   const Collection* large = core_.large_keys.find(op.key.ref());
   return large != nullptr && op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
          asks_for_majority(core_, op) &&

@@ -33,10 +33,11 @@ class LeaderRequests {
   bool is_available(const CoordinatedOp& op, Now now);
   void submit(CoordinatedOp& op, const Operation& operation, Now now);
 
-  /// The fence for a SET that is forwarded to a replica, or 0 if no leader could take it over.
+  /// Returns the fence for a forwarded SET, which is the highest timestamp that its coordinator may
+  /// use. Returns 0 if no leader could take the SET over.
   Stamp fence_for(const CoordinatedOp& op, Now now);
-  /// Has the leader write a fenced SET above `highest`, unless an entry has read its first version.
-  /// That is `dot`, or unknown if `dot` is zero.
+  /// Asks the leader to repeat a forwarded SET with a timestamp above `highest`, unless a log entry
+  /// has read the first attempt. `dot` identifies that attempt, or is zero if unknown.
   void take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now);
   /// See PeerMonitor::watch().
   bool watch(NodeId node) { return leadership_.monitor().watch(node); }

@@ -8,19 +8,20 @@
 
 namespace kindred {
 
-/// The register writes that this shard has stamped and not answered yet, each key's in the order of
-/// their first stamps. One that is stamped again must not pass those behind it: a client that sends
-/// several SETs of a key without waiting ends with its last (docs/design/requests.md).
+/// Tracks the unanswered last-write-wins writes of each key in their original order. A write that
+/// is repeated with a higher timestamp must not overtake later ones, so that the last of several
+/// pipelined SETs wins (docs/design/requests.md).
 class OpenRegisters {
  public:
-  /// Brings near what add() will change.
+  /// Prefetches the bucket that add() will modify.
   [[gnu::always_inline]] void prefetch(const CoordinatedOp& op) {
     __builtin_prefetch(&bucket_of(op), 1);
   }
-  /// It stays until remove(), or until it is freed.
+  /// Tracks the write until it is removed or freed.
   void add(CoordinatedOp& op) { bucket_of(op).push_back(op); }
 
-  /// It is answered. If it succeeded, those before it are replaced. It need not have been added.
+  /// Stops tracking an answered write, if it was tracked. If it succeeded, earlier writes of the
+  /// same key are marked as replaced.
   void remove(CoordinatedOp& op, bool has_succeeded) {
     if (!op.open_register.is_linked()) {
       return;
@@ -31,7 +32,8 @@ class OpenRegisters {
     op.open_register.unlink();
   }
 
-  /// It has a new dot. Those behind it will be stamped again, above that.
+  /// Called when `op` gets a new dot. Makes the later writes of its key repeat with still higher
+  /// timestamps.
   void push_followers(CoordinatedOp& op) {
     if (!op.open_register.is_linked()) {
       return;

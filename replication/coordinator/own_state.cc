@@ -47,7 +47,8 @@ LoadStatus OwnState::try_load(CoordinatedOp& op, State* state) {
   });
 }
 
-/// What nothing is known of shows nothing that was reaped, by no round that this node has heard of.
+/// Prepares loaded hints for the request. An empty state cannot contain reaped data, so it is
+/// labelled with the latest reap round that this node knows.
 LoadStatus OwnState::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
   const RoundMark& mark = core_.copies.at(op.key.partition()).mark;
   op.write.home_before = hints.mark_of(op.home);
@@ -55,7 +56,8 @@ LoadStatus OwnState::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
   if (hints.state.never_written()) {
     hints.state.round = std::max(mark.bar, mark.begins);
   }
-  // Else the hints went while they were read, and this node has vouched for having none since.
+  // Fail if the hints were erased during the load and this node has since told a reap round that it
+  // holds none.
   return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 

@@ -10,15 +10,16 @@
 
 namespace kindred {
 
-/// What this node holds of a request's key: its copy, or, where it stands in for a primary, all its
-/// hints as one state.
+/// Gives access to the local state of a request's key. That is the local replica's record or, on a
+/// fallback node, the merge of all hints for the key.
 class OwnState {
  public:
   OwnState(ShardCore& core, Requests& requests, KeyLoads& loads)
       : core_(core), requests_(requests), loads_(loads) {}
 
-  /// Calls `then(op, status, state, now)`: within this call, with the state in `into`, or in a
-  /// later step if the request still goes by its id then. Never with kPending.
+  /// Loads the key and calls `then(op, status, state, now)`, never with kPending. If the state is
+  /// available at once, it is loaded into `into`. Otherwise the callback runs later, provided the
+  /// request still has the same id.
   template <typename Then>
   void load(CoordinatedOp& op, State* into, Now now, Then then) {
     const LoadStatus status = try_load(op, into);
@@ -27,7 +28,8 @@ class OwnState {
     }
     wait(op, std::move(then));
   }
-  /// The same with what was asked: calls `then(op, operation, status, state, now)`.
+  /// Like load(), but also preserves the operation and calls `then(op, operation, status, state,
+  /// now)`.
   template <typename Then>
   void load_for(CoordinatedOp& op, const Operation& operation, Now now, Then then) {
     State state;
@@ -42,29 +44,33 @@ class OwnState {
          });
   }
 
-  /// Within this call, kPending where the engine can't: wait() then.
+  /// Loads the key without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
-  /// Calls `then` in a later step, if the request still goes by its id then. A read gets the head
-  /// alone of a large collection, and finds the rest in ShardCore::large_keys.
+  /// wait() loads the key asynchronously and calls this function if the request still has the same
+  /// id. For a large collection, a read receives only the context and floor; the elements are in
+  /// ShardCore::large_keys.
   using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
   void wait(const CoordinatedOp& op, Then then);
 
-  /// The key's collection where this node is its only owner in reach, and it is too large to be
-  /// sent to fallbacks. Else null.
+  /// Returns the key's collection if this node is its only reachable replica and it is too large to
+  /// send to fallback nodes in full. Otherwise returns null.
   Collection* lone_collection(const CoordinatedOp& op) const;
 
-  /// The copy stopped being whole while the request waited: a damaged record was found, or the
-  /// partition went elsewhere. What it holds may lack acknowledged writes now.
+  /// Returns true if the local replica stopped serving while the request waited, for example
+  /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
+  /// writes.
   bool is_lost(const CoordinatedOp& op) const;
-  /// A replica knows of an agreed reap round. True where this node's copy turned out to be from
-  /// before it: it is lost then.
+  /// Records a committed reap round that a peer reported. Returns true if the local replica missed
+  /// that round and has therefore stopped serving.
   [[nodiscard]] bool is_lost_by(const CoordinatedOp& op, Round committed);
 
-  /// Whose dots the request may make: the copy's actor, or the one that lives as long as the hint.
+  /// Returns the actor for the request's dots: the local replica's or, on a fallback node, the
+  /// hint's.
   ActorId actor(const CoordinatedOp& op) const;
-  /// The same for a write that begins: a hint gets one if it has none.
+  /// Like actor(), but creates an actor for a hint that has none yet.
   ActorId actor_to_write(const CoordinatedOp& op);
-  /// What the partition's log adds to this replica's acknowledgement of a write up to `written`.
+  /// Returns an acknowledgement that holds the local log's term and highest unapplied dot, for a
+  /// write with timestamps up to `written`.
   ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
     ReplicateAck ack;
     if (op.home == 0) {
@@ -72,23 +78,26 @@ class OwnState {
     }
     return ack;
   }
-  /// What to say of the state in messages.
+  /// Returns the reap round numbers to send with the local state.
   Rounds rounds(const CoordinatedOp& op) const {
     return op.home == 0 && !op.write.is_change ? core_.rounds(op.key.partition())
                                                : Rounds{0, op.write.home_clean};
   }
-  /// What states must be clean for to be taken in with it.
+  /// Returns the lowest Rounds::clean that a state needs in order to be merged with the local
+  /// state.
   Round admitted(const CoordinatedOp& op) const { return core_.admitted(ref(op)); }
-  /// The key as it is stored here.
+  /// Returns the key under which the local record or hint is stored.
   static KeyRef ref(const CoordinatedOp& op) {
     KeyRef key = op.key.ref();
     key.hint_for = op.home;
     return key;
   }
 
-  /// This node's word. `is_empty`: it has no hint, so as a fallback it knows nothing.
+  /// Returns this node's own acknowledgement. `is_empty` means that it is a fallback without a hint
+  /// for the key.
   Ack ack(const CoordinatedOp& op, Durability durability, bool is_empty) const;
-  /// The word of a fallback that holds the hint for `target`, in whose place it counts.
+  /// Returns the acknowledgement of the fallback node `holder`, which counts in place of the
+  /// replica `target`.
   Ack hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target, Durability durability) const;
 
  private:

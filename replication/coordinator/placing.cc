@@ -9,14 +9,15 @@ namespace kindred {
 
 namespace {
 
-/// Work on a large record is told of several times within this.
+/// A node that is working on a large record reports progress several times within this interval.
 constexpr uint64_t kLargeSilenceUs = 250'000;
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
 }
 
-/// What tells of the copies themselves, and what computes or takes a value, needs a copy.
+/// Returns true if a fallback node cannot run the request, because it inspects the replicas
+/// themselves or its effect cannot be merged.
 bool needs_copies(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
          op.kind == OpKind::kSpread || (op.kind == OpKind::kModify && !op.goes_on_in_cuts);
@@ -24,7 +25,7 @@ bool needs_copies(const CoordinatedOp& op) {
 
 }  // namespace
 
-/// A write of which this node could keep nothing.
+/// Returns true if the request is a write and local storage is refusing writes.
 bool Placing::cannot_keep(const CoordinatedOp& op) const {
   const bool writes = op.kind == OpKind::kPut || op.kind == OpKind::kRemove ||
                       op.kind == OpKind::kSet || op.kind == OpKind::kModify;
@@ -65,7 +66,8 @@ bool Placing::runs_here(const CoordinatedOp& op) const {
   return false;
 }
 
-/// The next owner to pass the request to, those that are silent last; 0: none.
+/// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
+/// are tried last.
 [[gnu::noinline]] NodeId Placing::next_candidate(const CoordinatedOp& op) const {
   NodeId silent = 0;
   for (const NodeId node : core_.owners(op.key.partition())) {
@@ -80,16 +82,18 @@ bool Placing::runs_here(const CoordinatedOp& op) const {
   return silent;
 }
 
-/// Whether a fallback may run the request where no whole primary is in reach.
+/// Returns true if a fallback node may run the request when no fully bootstrapped replica is
+/// reachable.
 bool Placing::may_stand_in(const CoordinatedOp& op) const {
   return core_.config.quorum.is_sloppy && !needs_copies(op) &&
          !core_.owners(op.key.partition()).empty();
 }
 
-/// The first healthy fallback that has not refused; 0: none.
+/// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
 NodeId Placing::next_stand_in(const CoordinatedOp& op) {
   for (const NodeId node : core_.fallbacks(op.key.partition())) {
-    // Who does not know what has been reaped has hints that nobody would take.
+    // This node must know the partition's latest reap round, or the replicas would reject its
+    // hints.
     const bool is_able =
         node != core_.self || (!cannot_keep(op) && core_.copies.at(op.key.partition()).knows_round);
     if (core_.is_up(node) && is_able && !has_tried(op, node)) {
@@ -123,7 +127,8 @@ void Placing::place(CoordinatedOp& op, const Operation& operation, Now now) {
   }
 }
 
-/// False where its line does not let `node` run it now: it is held, or has failed.
+/// Returns true if the connection's request order allows `node` to run the request now. Otherwise
+/// holds or fails the request.
 bool Placing::take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
   const bool may_overlap = op.line.before != nullptr && leader_.may_overlap(op, node);
   const KeyLines::Turn turn = requests_.lines().take_turn(op, node, may_overlap, now);
@@ -131,7 +136,7 @@ bool Placing::take_turn(CoordinatedOp& op, const Operation& operation, NodeId no
     op.keep(operation);
     op.stage = CoordinatedOp::Stage::kHeld;
     op.held_us = now.mono_us;
-    op.turn.reset();  // those that it waits for may be queued behind it (CutQueues)
+    op.turn.reset();  // Unblock CutQueues, which may hold the requests that this one waits for.
   } else if (turn == KeyLines::Turn::kNever) [[unlikely]] {
     requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
@@ -226,8 +231,8 @@ void Placing::place_woken(Now now) {
   place_again(op, now);
 }
 
-/// Places the request again a little later, or once the document has come. Under a new id: the same
-/// node may be asked again, and a refusal of before that comes late, or twice, must not count.
+/// The request is routed again after a short delay or when a new cluster configuration arrives. It
+/// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
 [[gnu::noinline]] void Placing::delay(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   requests_.lines().take_back(op);
@@ -272,11 +277,11 @@ void Placing::be_patient(CoordinatedOp& op, Now now) {
 
 void Placing::lose_patience(CoordinatedOp& op, Now now) {
   if (now.mono_us < op.passed_on_us + SilentPeers::kPatienceUs) {
-    return;  // the node asked before it had refused
+    return;  // This timer belongs to an earlier attempt, which was refused.
   }
   if (const uint64_t moved_us = core_.large.moved_us(op.key.hash());
       moved_us != 0 && now.mono_us < moved_us + kLargeSilenceUs) {
-    return be_patient(op, now);  // it works on a large record of the key
+    return be_patient(op, now);  // The peer is still working on a large record for this key.
   }
   core_.silent.add(op.tried.back(), now);
   if (op.fence != 0 && !KINDRED_BUG(silent_peer_loses_writes)) {
@@ -284,7 +289,7 @@ void Placing::lose_patience(CoordinatedOp& op, Now now) {
                ? requests_.wake_at(op, now.mono_us + 1)
                : on_lost(op, now);
   }
-  // A read can be asked of another; a write may be under way there.
+  // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
   const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
   const NodeId next = may_move ? next_candidate(op) : 0;
   if (next != 0 && !core_.silent.contains(next)) {
@@ -314,15 +319,15 @@ void Placing::on_due(CoordinatedOp& op, Now now) {
 void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
   core_.silent.heard(from);
   if (reply.outcome != nullptr) {
-    // Who is told of this answer may write next: that has to be the later write.
+    // The client's next write must get a higher timestamp than the one just acknowledged.
     core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
   }
   CoordinatedOp* op = requests_.find(reply.id);
   if (op == nullptr || op->stage != CoordinatedOp::Stage::kElsewhere || op->tried.empty()) {
     return;
   }
-  // A read that moved on takes what the first one brings: where all are slow, nobody would ever be
-  // waited for long enough.
+  // Accept a late reply to a read that has been retried elsewhere. Otherwise the read could never
+  // succeed when all replicas are slow.
   const bool is_late_read = is_read(op->kind) && reply.status == PassOnStatus::kDone &&
                             reply.outcome != nullptr && reply.outcome->code == OutcomeCode::kOk &&
                             has_tried(*op, from) && !KINDRED_BUG(late_reads_dropped);
@@ -335,7 +340,7 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
       core_.ports.document_wanted(from);
       return delay(*op, now);
     case PassOnStatus::kBehind:
-      op->was_refused_by_epoch = true;  // another node may go by this one's epoch
+      op->was_refused_by_epoch = true;  // Another replica may be in the same epoch as this node.
       [[fallthrough]];
     case PassOnStatus::kRefused:
       return place(*op, op->operation, now);
@@ -360,8 +365,8 @@ void Placing::on_reply(NodeId from, const PassOnReply& reply, Now now) {
   requests_.end(*op, std::move(outcome), now);
 }
 
-/// The coordinator could not finish a SET below its fence. It has written a first version, or
-/// nothing.
+/// Hands a forwarded SET to the leader after its coordinator could not finish it within the
+/// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
 [[gnu::noinline]] void Placing::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
   if (!outcome.dot.is_zero()) {
     return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);

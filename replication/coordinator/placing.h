@@ -10,42 +10,44 @@
 
 namespace kindred {
 
-/// Runs requests at this node, each by the part for its kind.
+/// The interface for running a request on this node once it has been routed here.
 class RequestRunner {
  public:
   virtual ~RequestRunner() = default;
-  /// `operation` is what was asked: good during this call.
+  /// Starts the request. `operation` is valid only during this call.
   virtual void run(CoordinatedOp& op, const Operation& operation, Now now) = 0;
-  /// What a write has to see first has been read: it is in `op.read`.
+  /// Continues a write that had to read first. The result of the read is in `op.read`.
   virtual void write_over_read(CoordinatedOp& op, Now now) = 0;
 };
 
-/// Where a request runs: here, or at another replica of its key (paper, section 4.5), or, where
-/// none is in reach, at a fallback that stands in for one.
+/// Decides where a request runs: on this node, at the partition's leader, on another replica
+/// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
 class Placing {
  public:
   Placing(ShardCore& core, Requests& requests, LeaderRequests& leader, RequestRunner& runner)
       : core_(core), requests_(requests), leader_(leader), runner_(runner) {}
 
   void place(CoordinatedOp& op, const Operation& operation, Now now);
-  /// Nothing has been written yet, and this copy may not run it any more: somebody else may.
+  /// Routes a request again under a new id. The request must not have written anything yet.
   void place_again(CoordinatedOp& op, Now now);
-  /// The same where what this node holds can't be read.
+  /// Routes the request to another node because the local state is unusable, or fails it if it
+  /// cannot move.
   void leave(CoordinatedOp& op, Now now);
   /// Sends a read or an unwritten SET through the leader after all. Returns false, having done
   /// nothing, if its quorum is not a majority or there is no leader to be had.
   [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
-  /// Places a request that is kept again a little later.
+  /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
   void delay(CoordinatedOp& op, Now now);
-  /// Places the requests that were held, and whose turn has come (KeyLines).
+  /// Routes the pipelined requests that no longer need to wait for others (see KeyLines).
   void place_woken(Now now);
 
   void on_reply(NodeId from, const PassOnReply& reply, Now now);
-  /// The request waits for a node that went down.
+  /// Retries or fails a request that was forwarded to a node that has gone down.
   void on_lost(CoordinatedOp& op, Now now);
-  /// It takes longer than most do, and nothing has failed yet.
+  /// Handles a forwarded request that is slow but has not timed out. Marks the peer as unresponsive
+  /// and retries elsewhere if that is safe.
   void lose_patience(CoordinatedOp& op, Now now);
-  /// Its time is over before it was run.
+  /// Fails a forwarded or delayed request whose deadline has passed.
   void on_due(CoordinatedOp& op, Now now);
 
  private:

@@ -6,8 +6,8 @@ namespace kindred {
 
 namespace {
 
-/// Where N fell, R and W of what it fell to (`wanted`) need not meet among the copies that there
-/// still are, nor do two W: those that are to meet go by the N before.
+/// Keeps quorums overlapping while the replication factor is being lowered to `wanted`. The extra
+/// replicas still exist, so R and W are raised to overlap among the previous number of replicas.
 void keep_meeting(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
                   size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
   if (replicas <= wanted) {
@@ -35,8 +35,7 @@ ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
   return resolved;
 }
 
-/// The usual quorum, all as configured on a partition that stays where it is, is worked out once a
-/// cluster.
+/// The default quorum is cached until the cluster configuration or the settings change.
 const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
   const bool is_known = usual_version_ == core_.quorum_version() && is_usual(spec, key);
   return is_known ? usual_ : work_out(spec, key);
@@ -80,8 +79,8 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
   return special_;
 }
 
-/// As this node sees it. Who passed the request on may see more, and a node that has just joined,
-/// or was cut off, has not met all that others have.
+/// Ends a request for which too few nodes are up. A forwarded request that has written nothing is
+/// returned to its sender, which may be able to reach more nodes than this one.
 [[gnu::noinline]] void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes,
                                            Now now) {
   if (!op.origin.passed_on() || op.written) {
@@ -93,7 +92,8 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
   requests_.refuse(origin);
 }
 
-/// `primaries` of `owners` are up, and each of the others may be stood in for.
+/// Checks `rule`, given that `primaries` of the `owners` replicas are up. Unless the rule is
+/// strict, a fallback node may replace each replica that is down.
 bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries, size_t owners,
                      Now now) {
   const uint8_t needed = std::max(rule.needed, rule.durable);

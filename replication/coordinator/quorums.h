@@ -10,16 +10,17 @@
 
 namespace kindred {
 
-/// What a request's quorum comes to (paper, section 4.5), and whether enough nodes are up for it.
+/// Computes the quorum for a request (Dynamo paper, section 4.5) and checks that enough nodes are
+/// up to meet it.
 class Quorums {
  public:
   Quorums(ShardCore& core, Requests& requests) : core_(core), requests_(requests) {}
 
-  /// Good until the next call.
+  /// Returns the quorum for a request on `key`. The reference is valid until the next call.
   const ResolvedQuorum& of(const QuorumSpec& spec, const KeyRef& key);
 
-  /// False where those who are up can't meet the request's `read.rule`, or its rule for writes: it
-  /// has ended then.
+  /// These functions check that enough nodes are up for the read or write quorum. If not, they end
+  /// the request and return false.
   [[nodiscard]] bool readers_are_up(CoordinatedOp& op, Now now);
   [[nodiscard]] bool writers_are_up(CoordinatedOp& op, Now now);
 
@@ -34,8 +35,8 @@ class Quorums {
 
   ShardCore& core_;
   Requests& requests_;
-  ResolvedQuorum usual_;    // of a request for which nobody names numbers
-  ResolvedQuorum special_;  // of the last one that did
+  ResolvedQuorum usual_;  // The cached quorum for requests that use the default settings.
+  ResolvedQuorum special_;  // The most recently computed quorum for any other request.
   uint64_t usual_version_ = 0;
 };
 

@@ -14,7 +14,8 @@ void ReadRepair::set_state(ShardCore& core, const State& merged) {
   }
 }
 
-/// One at a time, as each takes its size in memory once more.
+/// Encodes a large state in the background and then sends it. Only one is encoded at a time,
+/// because encoding doubles its memory use.
 void ReadRepairs::send_later(const ReadRepair& plan) {
   if (plan.nodes.empty() || std::exchange(is_making_record_, true)) {
     core_.metrics.read_repairs_left += plan.nodes.size();

@@ -15,27 +15,27 @@
 
 namespace kindred {
 
-/// What a read found that primaries lack: the merged state, and who has another one.
+/// A planned read repair: the merged state of a key and the replicas that lack it.
 struct ReadRepair {
   KeyHolder key;
   Epoch epoch = 0;
-  Rounds rounds;      // what the state is clean for
-  Value record;       // of the merged state; owned
-  State state;        // in its place, where the record is slow to make; owned
-  Digest digest = 0;  // of it
+  Rounds rounds;  // The reap round numbers to send with the state.
+  Value record;  // The encoded merged state, which owns its bytes.
+  State state;  // The merged state, set instead of `record` if encoding it would be slow.
+  Digest digest = 0;  // The digest of the merged state.
   boost::container::small_vector<NodeId, 3> nodes;
 
-  /// `key` comes first.
+  /// Sets `record` or `state` from the merged state. `key` must already be set.
   void set_state(ShardCore& core, const State& merged);
 };
 
-/// Remembers for a moment what was repaired, so that many reads of one key send a state once. Of
-/// two repairs with one place the later one is remembered. Memory is fixed.
+/// A fixed-size cache of recent read repairs, which stops concurrent reads of a key from sending
+/// the same repair repeatedly. On a hash collision, the newer entry wins.
 class RecentRepairs {
  public:
   static constexpr uint64_t kRememberedUs = 200'000;
 
-  /// False where that state was sent to that node a moment ago; else it is noted as sent.
+  /// Records that the state is being sent to `node`. Returns false if it was already sent recently.
   [[nodiscard]] bool note(uint64_t key_hash, Digest state, NodeId node, uint64_t now_us) {
     const uint64_t name = (key_hash ^ state * kOdd ^ node) * kOdd;
     Entry& entry = entries_[name >> (64 - kBits)];
@@ -56,12 +56,13 @@ class RecentRepairs {
   std::array<Entry, size_t{1} << kBits> entries_{};
 };
 
-/// Brings copies up to date that a read found behind, as far as the budget allows.
+/// Updates the stale replicas that a read found, within the bandwidth budget for background work.
 class ReadRepairs {
  public:
   ReadRepairs(ShardCore& core, Replica& replica) : core_(core), replica_(replica) {}
 
-  /// Comes after the answer. What is not sent is left to a later read, and to anti-entropy.
+  /// Sends the repair, after the client has its reply. Skipped repairs are left to later reads and
+  /// to anti-entropy.
   void send(const ReadRepair& plan, Now now);
 
  private:

@@ -13,15 +13,15 @@ namespace kindred {
 
 namespace {
 
-/// The paper's tail: a read is asked of one more replica once it is slower than 99 in 100, at most
-/// for this part of reads.
+/// A read that is slower than the 99th percentile is hedged: it is sent to one more replica. At
+/// most this fraction of reads may be hedged.
 constexpr double kHedgedPartMax = 0.05;
 constexpr double kHedgeAllowanceMax = 10;
-/// A replica that takes so many times as long as 99 in 100 reads is silent, not slow.
+/// A replica counts as unresponsive after this multiple of the 99th percentile read latency.
 constexpr uint64_t kSilentAtP99s = 4;
 
-/// A streaming estimate of the 99th percentile (Ma, Muthukrishnan, Sandler 2013, "frugal"): goes
-/// up 99 times as far as it goes down.
+/// Updates a streaming estimate of the 99th percentile ("frugal streaming"; Ma, Muthukrishnan and
+/// Sandler, 2013). Each upward adjustment is 99 times as large as a downward one.
 void learn_p99(double* estimate_us, double sample_us) {
   const double nudge = std::max(1.0, *estimate_us * 0.01);
   *estimate_us += sample_us > *estimate_us ? nudge * 0.99 : -nudge * 0.01;
@@ -106,8 +106,8 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   ask_others(op, now);
 }
 
-/// A leader with a slower clock, or with an uncommitted entry, may still extend the TTL of such a
-/// key. A reader that saw it as expired would then see it return.
+/// Returns true if the key expired very recently. A leader with a slower clock or an uncommitted
+/// entry may still extend its TTL, so reporting it as expired could make it reappear.
 bool Reads::has_just_expired(const Op& op, Now now) const {
   const auto is_recent = [&](const Sibling& sibling) {
     return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
@@ -147,8 +147,8 @@ void Reads::ask_others(Op& op, Now now) {
   }
 }
 
-/// The usual case: this copy and the first others that are up make the quorum. False: they don't,
-/// and nobody was asked.
+/// Handles the common case, in which this replica and the first live peers form the quorum. Returns
+/// false, without sending anything, in all other cases.
 bool Reads::ask_first_primaries(Op& op) {
   const size_t needed = std::max(op.read.rule.needed, op.read.rule.primary);
   const auto others = core_.others_up(op.key.partition());
@@ -162,7 +162,7 @@ bool Reads::ask_first_primaries(Op& op) {
   return true;
 }
 
-/// False where the node has been asked before.
+/// Sends the read to `node`. Returns false if that node has already been asked.
 bool Reads::ask_once(Op& op, NodeId node, bool is_fallback) {
   const bool was_asked = std::any_of(op.read.asked.begin(), op.read.asked.end(),
                                      [node](const Asked& one) { return one.node == node; });
@@ -203,7 +203,7 @@ void Reads::ask(Op& op, Asked& asked) {
   return ask_one(false) || (!core_.silent.empty() && ask_one(true));
 }
 
-/// Asks the next fallback for its hints; each stands in for one primary.
+/// Asks the next fallback node for its hints. Returns false if none is left.
 bool Reads::ask_fallback(Op& op) {
   const auto nodes = core_.fallbacks(op.key.partition());
   return std::any_of(nodes.begin(), nodes.end(), [&](NodeId node) {
@@ -211,8 +211,7 @@ bool Reads::ask_fallback(Op& op) {
   });
 }
 
-/// Keeps as many replicas asked as the quorum still needs: primaries first, then those who stand in
-/// for the rest.
+/// Asks more nodes until the quorum can be met, trying replicas before fallback nodes.
 [[gnu::noinline]] void Reads::ask_enough(Op& op) {
   const QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
@@ -237,8 +236,8 @@ void Reads::on_wait(Op& op, Now now) {
   }
 }
 
-/// Slower than most reads: one more replica is asked, of few reads only. Where nothing came at all
-/// for a long time, one more is asked in any case, and who was asked is remembered.
+/// Sends a slow read to one more replica if the hedging allowance permits. After a long wait, it
+/// ignores the allowance and marks the pending replicas as unresponsive.
 void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.copies.at(op.key.partition()).read_p99_us);
   const uint64_t patient_until_us =
@@ -322,7 +321,9 @@ void Reads::on_due(Op& op, Now now) {
   } else if (((reply.has_record || reply.digest != read.local_digest) &&
               catch_up(*op, *asked, reply, now)) ||
              (!reply.has_record && asked->full_state)) {
-    return;  // it counts once that has ended; or this answers the digest question, overtaken
+    // Either the replica will count when its catch-up ends, or this is a late digest reply and the
+    // full state has since been requested.
+    return;
   } else if (reply.has_record && read.answer != nullptr) {
     if (!is_written_since(*op, reply)) {
       read.wants_full_states = true;
@@ -362,7 +363,8 @@ void Reads::on_due(Op& op, Now now) {
   if (op.kind == OpKind::kRead && op.home == 0 && asked.status == Asked::Status::kDone &&
       is_ahead_by(parts_.own.actor(op), state, op.read.merged) &&
       !KINDRED_BUG(reads_show_later_writes)) {
-    // This node wrote it since the read began. A client that sent both sees what was there before.
+    // The peer differs only by writes that this node made after the read began. Ignore them, so
+    // that a pipelined read does not see the writes that follow it.
     asked.digest = op.read.local_digest;
     op.read.acks.add(ack_of(op, asked));
     return;
@@ -396,7 +398,7 @@ Outstanding Reads::may_still_answer(const Op& op) {
   return outstanding;
 }
 
-/// Nodes whose answer counts, or may when it comes.
+/// Returns the number of received and pending responses that can count towards the quorum.
 size_t Reads::may_count(const Op& op) {
   const Outstanding outstanding = may_still_answer(op);
   size_t primaries = outstanding.primaries;
@@ -444,7 +446,7 @@ void Reads::judge(Op& op, Now now) {
             static_cast<double>(now.mono_us - op.started_us));
   if (op.home != 0 && !op.read.merged.never_written() && Collection::is_change(op.read.merged))
       [[unlikely]] {
-    // Hinted changes tell nothing of the rest of their collection.
+    // The hints hold only deltas, from which the full collection cannot be reconstructed.
     return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, 0, now);
   }
   if (op.kind == OpKind::kModify || op.write.covers_read) {
@@ -472,7 +474,8 @@ void Reads::judge(Op& op, Now now) {
     if (op.flags != 0 || op.origin.passed_on()) {
       outcome.state = std::move(read.merged);
     } else {
-      outcome.state.siblings = std::move(read.merged.siblings);  // a plain GET shows no more of it
+      // A plain GET needs only the siblings.
+      outcome.state.siblings = std::move(read.merged.siblings);
     }
     tell(op, &outcome, now);
     return parts_.requests.end(op, std::move(outcome), now);
@@ -508,7 +511,7 @@ void Reads::count(ReadConflict conflict) {
   core_.metrics.conflicts_hidden += conflict == ReadConflict::kHidden ? 1 : 0;
 }
 
-/// Nobody who was asked is waited for any more.
+/// Sends any read repair and frees the request, once no more responses are expected.
 [[gnu::noinline]] void Reads::end(Op& op, Now now) {
   if (op.read.differs) {
     ++core_.metrics.stale_reads;
@@ -517,12 +520,13 @@ void Reads::count(ReadConflict conflict) {
   parts_.requests.free(op);
 }
 
-/// The merged state for every primary that answered with another one, this node too.
+/// The repair covers every replica, including the local one, whose state differs from the merged
+/// state.
 ReadRepair Reads::plan_repair(const Op& op) const {
   ReadRepair plan;
   const ReadState& read = op.read;
   if (!read.differs || read.clean < parts_.own.admitted(op)) {
-    return plan;  // the same, or rounds went on since it was read
+    return plan;  // The replicas agree, or a reap round has made the merged state obsolete.
   }
   plan.epoch = core_.epoch(op.key.partition());
   plan.rounds = {op.home == 0 ? core_.rounds(op.key.partition()).committed : 0, read.clean};

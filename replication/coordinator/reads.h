@@ -12,12 +12,13 @@
 
 namespace kindred {
 
-/// Quorum reads (paper, section 4.5): this node's state, and digests of others' until R agree or
-/// have been merged; then the answer, and read repair of who differs (paper, section 5). Also reads
-/// that a write has to begin with, of one copy alone, and of all (DEXPLAIN).
+/// Runs quorum reads (Dynamo paper, sections 4.5 and 5). A read loads the local state, compares it
+/// with digests from other replicas and merges any states that differ. It replies once R replicas
+/// have responded, and then repairs the stale ones. The class also runs local reads, DEXPLAIN and
+/// the reads that precede some writes.
 class Reads {
  public:
-  /// All of them outlive this.
+  /// The components that this class uses. They must outlive it.
   struct Parts {
     Requests& requests;
     Placing& placing;
@@ -30,14 +31,16 @@ class Reads {
   Reads(ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
 
   void begin(CoordinatedOp& op, Now now);
-  /// Owners changed: under the new epoch's rules.
+  /// Discards the responses so far and restarts the read, for example after the replicas have
+  /// changed.
   void begin_again(CoordinatedOp& op, Now now);
   void on_reply(NodeId from, const FetchReply& reply, Now now);
-  /// Woken before its time is over: asks again those who went by another epoch, or one more.
+  /// Handles a timer before the deadline. Retries replicas that were in a different epoch, or asks
+  /// one additional replica.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
 
-  /// What copies lack of what was read.
+  /// Returns the repair for the replicas that the read found to be stale.
   ReadRepair plan_repair(const CoordinatedOp& op) const;
 
  private:
@@ -72,7 +75,7 @@ class Reads {
   void report(Op& op, NodeId node, bool whole, const State& state);
   void finish_explain(Op& op, Now now);
 
-  // reads_of_large.cc
+  // The following functions read large collections and are defined in reads_of_large.cc.
   [[nodiscard]] bool begin_on_large(Op& op, Now now);
   [[nodiscard]] bool take_own_large(Op& op, const State& state, Now now);
   void ask_of_large(Op& op, const Collection& large, Now now);
@@ -86,7 +89,7 @@ class Reads {
 
   ShardCore& core_;
   const Parts parts_;
-  double hedge_allowance_ = 0;  // reads that may be hedged now: at most 5 % of all
+  double hedge_allowance_ = 0;  // A token bucket that limits hedged reads to 5 % of all reads.
 };
 
 }  // namespace kindred

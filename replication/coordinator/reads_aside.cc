@@ -1,4 +1,5 @@
-// An answer that copies large values is made on another thread (docs/design/large-values.md).
+// Builds read replies on a background thread if that involves copying large values
+// (docs/design/large-values.md).
 #include <memory>
 #include <optional>
 #include <utility>
@@ -7,7 +8,8 @@
 
 namespace kindred {
 
-/// The answer follows in a later step, of the state that was read. The request may end before.
+/// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
+/// because the request may be freed first.
 [[gnu::noinline]] void Reads::answer_aside(Op& op, Now now) {
   struct Telling {
     KeyHolder key;

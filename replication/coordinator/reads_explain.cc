@@ -1,4 +1,4 @@
-// DEXPLAIN: what each copy holds.
+// Implements DEXPLAIN, which reports the state of a key on each replica.
 #include <algorithm>
 #include <utility>
 #include <vector>

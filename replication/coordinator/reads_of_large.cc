@@ -28,10 +28,11 @@ std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection
 
 }  // namespace
 
-/// Of a large collection only the answer is kept, not the state. False where it is none, or a part
-/// of it does not do.
+/// Starts a read of a large in-memory collection by computing the reply without copying the state.
+/// Returns false if the key is not such a collection or the read needs the full state.
 [[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
-  // A write in a cut gathers the fallbacks' hints here, and merges them with its copy by itself.
+  // A leaderless write collects only the fallback nodes' hints here. It merges them with the local
+  // collection later.
   if (const Collection* lone =
           op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
     op.read.merged.clear();
@@ -66,7 +67,9 @@ void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
   }
 }
 
-/// `state`: what was loaded, or the head of it. False: all of it is in `op.read.merged` now.
+/// Continues a read after loading a key that may be large. `state` may lack the elements of an
+/// in-memory collection. Returns false if the ordinary read path must continue, with the full state
+/// in `op.read.merged`.
 [[gnu::noinline]] bool Reads::take_own_large(Op& op, const State& state, Now now) {
   if (op.kind == OpKind::kRead ||
       (op.kind == OpKind::kModify && state.siblings.size() >= core_.config.hinted_changes_min)) {
@@ -84,7 +87,7 @@ void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
   return false;
 }
 
-/// Whether `state` knows more than `held`, and nothing of it from others than `writer`.
+/// Returns true if `state` has seen writes that `held` has not, and all of them are by `writer`.
 bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
   const auto entries = state.context.vector();
   const auto dots = state.context.dots();
@@ -99,14 +102,15 @@ bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
          });
 }
 
-/// Whether this node's copy of a large collection is still what the read's answer was taken from.
+/// Returns true if the local collection is unchanged since the read's reply was computed.
 bool Reads::is_as_answered(const Op& op) {
   const Collection* large = core_.large_keys.find(op.key.ref());
   return large != nullptr && large->digest() == op.read.local_digest;
 }
 
-/// Whether another copy differs from that only by what this node wrote since: see take_state(). Or
-/// a fallback has hinted changes alone, all of which this node knows.
+/// Returns true if the precomputed reply is still valid although the peer's state differs. This
+/// holds if the peer is ahead only by this node's later writes, or is a fallback node whose deltas
+/// this node already has.
 [[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   State state;
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
@@ -120,13 +124,15 @@ bool Reads::is_as_answered(const Op& op) {
           }));
 }
 
-/// Else full states are merged, which takes no room on the disk.
+/// Returns true if the read may fetch a peer's differences and store them locally. Otherwise it
+/// merges full states in memory, which needs no disk space.
 [[gnu::noinline]] bool Reads::may_catch_up(const Op& op, const Asked& asked) const {
   return op.kind != OpKind::kExplain && op.home == 0 && !asked.is_fallback &&
          !op.read.wants_full_states && core_.takes_writes();
 }
 
-/// The other copy differs. False where neither is known to be a large collection.
+/// Starts exchanging differences with a replica whose state differs. Returns false if the key is
+/// not known to be a large collection on either node.
 [[gnu::noinline]] bool Reads::catch_up(Op& op, Asked& asked, const FetchReply& reply, Now now) {
   const bool is_large = op.read.answer != nullptr || core_.large_keys.find(op.key.ref()) != nullptr;
   if (reply.record != kRecordLeftOut && !(is_large && may_catch_up(op, asked))) {
@@ -143,8 +149,9 @@ bool Reads::is_as_answered(const Op& op) {
   return true;
 }
 
-/// What was read here stands if the other had nothing more, but for what this node wrote since.
-/// Else this copy is read again.
+/// Continues a read after fetching a peer's differences. The earlier result is still valid if the
+/// peer had nothing new apart from this node's later writes. Otherwise the local replica is read
+/// again.
 void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now) {
   Op* op = parts_.requests.find(id);
   if (op == nullptr || op->stage != Op::Stage::kReading) {
@@ -160,7 +167,8 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
     return begin_again(*op, now);
   }
   if (read.phase == Phase::kAsking && !result.ok && result.has_news) {
-    return parts_.placing.leave(*op, now);  // this copy is behind, and can't store what it lacks
+    // The local replica is stale and cannot store the missing data.
+    return parts_.placing.leave(*op, now);
   }
   if (read.phase != Phase::kAsking || !result.ok || !result.counts) {
     asked->status = Asked::Status::kFailed;

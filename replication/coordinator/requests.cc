@@ -90,7 +90,7 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   return outcome;
 }
 
-/// Says which part of its quorum a request did not meet, where it is not the number of copies.
+/// Records in the outcome if the request missed its PR, PW or DW requirement rather than R or W.
 void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
   const bool none_asked = outcome->code == OutcomeCode::kNoReplicas;
   const bool is_write =
@@ -105,7 +105,8 @@ void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
     outcome->needed = unmet.needed;
     outcome->seen = unmet.seen;
   } else if (!none_asked) {
-    outcome->seen = std::min(outcome->seen, unmet.seen);  // not all that answered count
+    // Some responses may not count towards the quorum.
+    outcome->seen = std::min(outcome->seen, unmet.seen);
   }
 }
 

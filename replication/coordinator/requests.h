@@ -12,7 +12,7 @@
 
 namespace kindred {
 
-/// The requests under way at this node: their ids, their deadlines, and how they are answered.
+/// Owns the shard's requests in progress, tracks their ids and deadlines, and sends their replies.
 class Requests {
  public:
   explicit Requests(ShardCore& core);
@@ -22,7 +22,7 @@ class Requests {
     op.arrival = ++arrivals_;
     return op;
   }
-  /// Null where nothing goes by this id any more.
+  /// Returns the request with this id, or null if it has ended or has a new id.
   CoordinatedOp* find(uint64_t id) { return table_.find(id); }
   void free(CoordinatedOp& op) {
     lines_.leave(op);
@@ -31,26 +31,27 @@ class Requests {
   KeyLines& lines() { return lines_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
-  /// The same in the order in which they came: what is asked anew keeps it.
+  /// Returns the ids of all requests in arrival order, so that retries preserve that order.
   std::vector<uint64_t> ids_by_arrival();
   template <typename Predicate>
   bool any_of(Predicate holds) const {
     return table_.any_of(holds);
   }
 
-  /// A new id, so that no answer to what was asked before counts.
+  /// Gives the request a new id, so that responses to its earlier messages are ignored.
   void renew(CoordinatedOp& op);
   void wake_at(const CoordinatedOp& op, uint64_t at_us) { deadlines_.add(op.id, at_us); }
-  /// Calls `due(id)` for those that are to be woken, and those whose deadline has come.
+  /// Calls `due(id)` for each request whose timer or deadline has been reached.
   template <typename Due>
   void expire(Now now, Due due) {
     deadlines_.expire(now.mono_us, due);
   }
 
   void answer(const Origin& origin, Outcome&& outcome);
-  /// The same of a request that may have had a turn: those that shared it have its fate.
+  /// Replies to a request and to any requests that were batched with it, which succeed or fail with
+  /// it.
   void answer(const Origin& origin, CutTurn* turn, Outcome&& outcome);
-  /// To the node that passed it on: nothing was done, another may run it.
+  /// Tells the forwarding node that the request was not executed and may be sent elsewhere.
   void refuse(const Origin& origin);
   /// Frees the request and answers it.
   void end(CoordinatedOp& op, Outcome&& outcome, Now now);
@@ -58,8 +59,9 @@ class Requests {
                               Now now) {
     end(op, failure(op, code, needed, seen), now);
   }
-  /// What is told of a request that failed: how many of which nodes it needed, and how many there
-  /// were. Once something was written, nobody knows what becomes of it.
+  /// Builds the error for a failed request, including how many nodes were needed and how many
+  /// responded. If anything was already stored, the error is kNoQuorumWrite, because the outcome is
+  /// unknown.
   Outcome failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen);
 
  private:

@@ -12,7 +12,8 @@ namespace {
 constexpr uint32_t kCountMax = 10'000;
 constexpr uint32_t kScanPageBytesMax = 4U << 20;
 constexpr uint64_t kBelowPosition = (uint64_t{1} << (64 - ScanRequest::kHashBits)) - 1;
-constexpr uint64_t kRetryUs = 10'000;  // until replicas that go by another epoch are asked again
+// The delay before retrying replicas that are in a different epoch.
+constexpr uint64_t kRetryUs = 10'000;
 
 uint64_t position_of(const KeyRef& key) {
   return (uint64_t{key.slot} << ScanRequest::kHashBits) |
@@ -50,8 +51,8 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   begin(scan, now);
 }
 
-/// A page of the layer with most keys ends soonest, and what lies behind its end need not be looked
-/// at in the others: a page of few of their keys may go over all keys of the slots.
+/// Returns the layer with the most keys in the partition's hash slots. Its page covers the
+/// narrowest cursor range, so reading it first limits how far the sparser layers must be scanned.
 uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   uint16_t densest = 0;
   uint64_t most = 0;
@@ -65,7 +66,8 @@ uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   return densest;
 }
 
-/// From the densest to the first, and then on by their numbers.
+/// Advances to the next layer, or returns false after the last. The densest layer is followed by
+/// the others in numerical order.
 bool Scanner::go_to_next_layer(Scan& scan) const {
   const KeyPartitions& partitions = core_.partitions();
   const uint32_t layer = partitions.layer_of_partition(scan.partition);
@@ -83,7 +85,7 @@ void Scanner::begin(Scan& scan, Now now) {
   const ResolvedQuorum quorum = resolve_quorum(QuorumSpec{}, core_.quorum_of_any(), replicas,
                                                core_.copies_of(scan.partition));
   scan.epoch = core_.epoch(scan.partition);
-  scan.needed = quorum.overlapping_read;  // enough to meet every acknowledged write
+  scan.needed = quorum.overlapping_read;  // This many replicas overlap every write quorum.
   if (core_.owners_up(scan.partition) < scan.needed) {
     return fail(scan, /*no_replicas=*/true);
   }
@@ -168,7 +170,7 @@ void Scanner::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now)
 void Scanner::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
                             Now now) {
   if (Scan* scan = table_.find(id); scan != nullptr) {
-    // The copy may have lost something since it was asked.
+    // The local replica may have lost data since the read started.
     const bool counts = ok && core_.serves(scan->partition);
     take(*scan, core_.self, counts ? FetchStatus::kOk : FetchStatus::kFailed, entries, done, now);
   }
@@ -220,7 +222,8 @@ void Scanner::judge(Scan& scan, Now now) {
       return;
     }
     if (scan.was_refused_by_epoch) {
-      deadlines_.add(scan.id, now.mono_us + kRetryUs);  // then asked again
+      // The scan is retried when this timer fires.
+      deadlines_.add(scan.id, now.mono_us + kRetryUs);
     } else {
       fail(scan, /*no_replicas=*/false);
     }
@@ -232,8 +235,8 @@ uint64_t Scanner::end_of_partition(const Scan& scan) const {
   return next_slot == kSlotCount ? 0 : uint64_t{next_slot} << ScanRequest::kHashBits;
 }
 
-/// What lies before the first position that some source may not have told all of is known of this
-/// layer: on to the next.
+/// Finishes the current layer, then reads the next one or replies. The results are complete only up
+/// to the point where the shortest replica page ends.
 void Scanner::complete(Scan& scan, Now now) {
   uint64_t horizon = UINT64_MAX;
   for (const Source& source : scan.sources) {
@@ -242,7 +245,8 @@ void Scanner::complete(Scan& scan, Now now) {
     }
   }
   if (horizon <= scan.cursor && horizon != UINT64_MAX) {
-    // One position holds more keys than a page: ties come whole, so the page must grow.
+    // More keys share one cursor position than fit in a page. They must be returned together, so
+    // retry with a larger page.
     scan.count = std::min<uint32_t>(scan.count * 2 + 16, 1U << 24);
     scan.page_bytes = std::min<uint32_t>(scan.page_bytes * 2, 1U << 30);
     scan.sources.clear();
@@ -307,7 +311,8 @@ void Scanner::tick(Now now) {
     const uint64_t patient_us =
         scan != nullptr ? core_.patient_after(core_.page_moved_us(id, scan->started_us)) : 0;
     if (scan != nullptr && now.mono_us >= scan->deadline_us && now.mono_us < patient_us) {
-      scan->deadline_us = patient_us;  // its page may hold a large record
+      // Extend the deadline, because the page may contain a large record.
+      scan->deadline_us = patient_us;
       deadlines_.add(id, patient_us);
     } else if (scan != nullptr && now.mono_us >= scan->deadline_us) {
       fail(*scan, /*no_replicas=*/false);

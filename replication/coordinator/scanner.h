@@ -14,18 +14,19 @@
 
 namespace kindred {
 
-/// SCAN's pages: reads one partition from enough replicas that every acknowledged key shows, merges
-/// them, and gives out the live keys with a cursor that any node can resume.
+/// Produces the pages of a SCAN. It reads one partition from enough replicas to see every
+/// acknowledged write, merges the results, and returns the live keys with a cursor that any node
+/// can resume.
 class Scanner {
  public:
   explicit Scanner(ShardCore& core);
 
   void submit(ClientToken token, const ScanRequest& request, Now now);
   void on_range_reply(NodeId from, const FetchRangeReply& reply, Now now);
-  /// This node's own copy, read for a scan.
+  /// Receives a page that was read from the local replica.
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer, Now now);
-  /// Owners changed: pages of their partitions are asked for again.
+  /// Restarts the scans of partitions whose replicas have changed.
   void on_new_cluster(Now now);
   void tick(Now now);
   bool idle() const { return table_.size() == 0; }
@@ -35,15 +36,16 @@ class Scanner {
     enum class Status : uint8_t { kWaiting, kDone, kFailed };
     NodeId node = 0;
     Status status = Status::kWaiting;
-    bool done = false;           // nothing in the partition after its last entry
-    uint64_t last_position = 0;  // cursor position of its last entry
+    bool done = false;  // True if the replica has no more keys after its last entry.
+    uint64_t last_position = 0;  // The cursor position of the replica's last entry.
   };
   struct Scan {
     uint64_t id = 0;
     ClientToken client = 0;
-    uint16_t partition = 0;    // being read; layer after layer
-    uint16_t first_layer = 0;  // which is not 0 where another has more keys
-    uint64_t horizon = 0;      // all positions before it are told of, in the layers read
+    /// The partition being read. The scan visits the partition for these hash slots in each layer.
+    uint16_t partition = 0;
+    uint16_t first_layer = 0;  // The layer that is read first, which is the one with the most keys.
+    uint64_t horizon = 0;  // The cursor position before which the results read so far are complete.
     uint64_t cursor = 0;
     uint32_t count = 0;
     uint32_t page_bytes = 0;
@@ -53,7 +55,8 @@ class Scanner {
     bool was_refused_by_epoch = false;
     uint8_t needed = 1;
     boost::container::small_vector<Source, 3> sources;
-    std::map<std::pair<uint64_t, std::string>, State> found;  // by (position, key)
+    /// The merged states, indexed by cursor position and key.
+    std::map<std::pair<uint64_t, std::string>, State> found;
     void reset() {
       was_refused_by_epoch = false;
       sources.clear();

@@ -8,7 +8,8 @@ namespace kindred {
 
 namespace {
 
-/// Answered requests that still wait for a primary; beyond, the oldest one's hints are kept here.
+/// The maximum number of answered requests that may wait for replicas. Beyond it, the oldest
+/// request stops waiting and stores its hints locally.
 constexpr size_t kSettlingMax = 16'384;
 
 }  // namespace
@@ -40,13 +41,13 @@ void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now)
 
 [[gnu::noinline]] void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
   if (target == op.home && op.home != 0) {
-    return;  // this node's own
+    return;  // This node already holds the hint for that replica.
   }
   op.write.unhinted.push_back(target);
   load(op, now);
 }
 
-/// The state is read again, as it was not kept.
+/// Reloads the key's state, which the request did not keep, and sends the outstanding hints.
 void WriteHints::load(CoordinatedOp& op, Now now) {
   if (op.write.loads_for_hints || op.write.unhinted.empty()) {
     return;
@@ -76,12 +77,12 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
   op.write.unhinted.clear();
 }
 
-/// Each hint goes to a fallback that has no part in the write yet; where there is none, this node
-/// keeps it.
+/// Sends each outstanding hint to a fallback node that is not yet involved in the write, or stores
+/// it locally if there is none.
 [[gnu::noinline]] void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
   WriteState& write = op.write;
   if (record.empty()) {
-    write.unhinted.clear();  // a flush made it dead
+    write.unhinted.clear();  // The key has been flushed, so no hint is needed.
     return;
   }
   Replicate hint = message(op, record);
@@ -101,7 +102,8 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
   if (own.empty()) {
     return;
   }
-  const Value kept = Value::kept(record);  // storing a hint encodes
+  // Storing a hint reuses the encoding buffer that `record` may point into.
+  const Value kept = Value::kept(record);
   hint.record = kept.bytes();
   hint.id = 0;
   for (const NodeId target : own) {
@@ -113,7 +115,7 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
   }
 }
 
-/// 0: this node.
+/// Returns the fallback node for the next hint, or 0 if this node must store it.
 NodeId WriteHints::next_holder(const CoordinatedOp& op) {
   if (op.write.keeps_hints_itself) {
     return 0;
@@ -158,7 +160,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
 [[gnu::noinline]] void WriteHints::replace_silent(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   if (write.keeps_hints_itself && write.loads_for_hints) {
-    ++core_.metrics.hints_refused;  // the engine does not answer
+    ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.
     return requests_.free(op);
   }
   boost::container::small_vector<NodeId, 3> silent;

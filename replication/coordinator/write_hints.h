@@ -13,13 +13,12 @@
 
 namespace kindred {
 
-/// Sees to it that each owner that lacks a write has a hint for it (paper, section 4.6): at a
-/// fallback that has no other part in the write, else at this node. A hint is this node's state of
-/// the key, which holds the write.
+/// Stores a hint for each replica that missed a write (Dynamo paper, section 4.6). The hint is this
+/// node's state of the key after the write. It goes to a fallback node that is not yet involved in
+/// the write, or stays on this node if there is none.
 class WriteHints {
  public:
-  /// Called where a request waited for its state to be read: its hints are on their way, or can't
-  /// be.
+  /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.
   using WentOn = std::function<void(CoordinatedOp& op, Now now)>;
 
   WriteHints(ShardCore& core, Requests& requests, OwnState& own, Replica& replica, WentOn went_on)
@@ -29,12 +28,12 @@ class WriteHints {
         replica_(replica),
         went_on_(std::move(went_on)) {}
 
-  /// For the primaries that are down as the write begins. `record`: what was stored.
+  /// Sends the stored `record` as a hint for each replica that is down when the write starts.
   void add_absent(CoordinatedOp& op, std::string_view record, Now now);
-  /// For one that did not store it.
+  /// Creates a hint for a replica that failed to store the write.
   void add(CoordinatedOp& op, NodeId target, Now now);
 
-  /// The request is answered. It stays until every primary has acked or has a hint.
+  /// Keeps an answered request alive until every replica has acknowledged the write or has a hint.
   void settle(CoordinatedOp& op, Now now);
   static bool is_settled(const CoordinatedOp& op) {
     return op.write.waiting.empty() && op.write.unhinted.empty();
@@ -43,11 +42,12 @@ class WriteHints {
     return op.stage == CoordinatedOp::Stage::kWriting &&
            op.write.phase == WriteState::Phase::kSettling;
   }
-  /// The time is over for those who have not answered: they get hints, from fallbacks first, and
-  /// from this node where those don't answer either.
+  /// Creates hints for the replicas that did not reply in time. If a fallback node also times out,
+  /// this node stores the hint.
   void replace_silent(CoordinatedOp& op, Now now);
 
-  /// What asks an owner to store the write. `record`: of this node's state, which holds it.
+  /// Builds the message that asks a replica to store `record`, the encoded local state after the
+  /// write.
   Replicate message(const CoordinatedOp& op, std::string_view record) const;
   Durability durability_of(const CoordinatedOp& op) const {
     return op.quorum.write.durable > 0 ? Durability::kSynced : core_.config.durability;
@@ -64,7 +64,8 @@ class WriteHints {
   OwnState& own_;
   Replica& replica_;
   const WentOn went_on_;
-  std::deque<uint64_t> settling_;  // requests answered, oldest first
+  /// The ids of answered requests that still wait for replicas, oldest first.
+  std::deque<uint64_t> settling_;
 };
 
 }  // namespace kindred

@@ -7,7 +7,8 @@ namespace kindred {
 
 namespace {
 
-/// How long a write that has its quorum waits for the leader's acknowledgement before it asks.
+/// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
+/// asks the leader for confirmation.
 constexpr uint64_t kLeaderAckWaitUs = 25'000;
 constexpr uint64_t kPrimaryWatchUs = 1'000;
 
@@ -35,7 +36,7 @@ WriteOrdering::Next WriteOrdering::decide_slowly(CoordinatedOp& op, bool is_over
       (is_overtaken && KINDRED_BUG(overtaken_set_restamped))) {
     return Next::kUnordered;
   }
-  // A later SET of this node has succeeded, so this one counts as having come just before it.
+  // If a later SET on this node has succeeded, this one counts as having happened just before it.
   if (is_strict && (op.write.is_replaced ||
                     (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
     return Next::kComplete;
@@ -53,7 +54,8 @@ WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op) {
   return fall_back(core_, op) ? Next::kUnordered : Next::kFail;
 }
 
-/// Hints have completed the quorum, but a leader relies on a majority of the primaries.
+/// Waits for more replicas after hints have completed the quorum, because the leader's guarantees
+/// need a majority of real replicas.
 WriteOrdering::Next WriteOrdering::await_primaries(CoordinatedOp& op, Now now) {
   const auto may_answer = [&](NodeId node) {
     return op.write.hint_place(node) == nullptr && leadership_.monitor().watch(node);

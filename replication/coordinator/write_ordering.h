@@ -17,7 +17,7 @@ class WriteOrdering {
     kWait,
     kComplete,
     kFail,
-    kUnordered,  // the leader's rules do not apply, so the quorum alone decides
+    kUnordered,  // The leader is not involved, so the quorum alone decides the result.
   };
   /// Called when decide() may have a new answer.
   using Resume = std::function<void(CoordinatedOp& op, Now now)>;
@@ -30,7 +30,8 @@ class WriteOrdering {
         leadership_(leadership),
         resume_(std::move(resume)) {}
 
-  /// `is_strict` says that primaries alone have met the quorum.
+  /// Decides what the write does next. `is_strict` means that the quorum was met without fallback
+  /// nodes, and `is_overtaken` that a replica holds a write with a higher dot.
   [[nodiscard]] Next decide(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now) {
     const WriteOrder& order = op.write.order;
     if (order.phase == WriteOrder::Phase::kCollecting && order.is_accepted() && is_strict &&

@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// What a careless implementation would ship: the new version alone, under the full context.
+/// Builds the incorrect state that the planted bug `bare_write_shipped` sends: the full context
+/// with only the new version.
 State bare_write(const State& state, const Dot& dot) {
   State bare;
   bare.context = state.context;
@@ -69,7 +70,8 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
       });
 }
 
-/// A SET needs none of the elements that it replaces. False: it is no SET of a large collection.
+/// Applies a SET over a large collection without copying the elements that it replaces. Returns
+/// false for any other write.
 [[gnu::noinline]] bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
   const Collection* large = core_.large_keys.find(OwnState::ref(op));
   if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
@@ -81,7 +83,8 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
   return true;
 }
 
-/// When a value written with the expiry `given_ms` expires.
+/// Returns the expiry time of a new value: `given_ms`, or the keyspace's default if `given_ms` is
+/// 0.
 uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
   const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
   const bool has_default = given_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0;
@@ -146,7 +149,7 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   } else {
     const size_t siblings_before = strings_in(state);
     apply_put(state, context, write.dot, version);
-    // Merges may go over the limit: a write that brings such a key down must not be refused.
+    // Merges can push a key over the sibling limit, so refuse only writes that increase the count.
     const size_t siblings = strings_in(state);
     if (siblings > std::max<size_t>(core_.config.siblings_max, siblings_before)) {
       fail(op, OutcomeCode::kTooManySiblings, core_.config.siblings_max, siblings, now);
@@ -159,11 +162,12 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   return true;
 }
 
-/// A procedure at this leader is using the key, or an overtaken SET would remove only the older
-/// elements of a collection. The leader executes such a SET. Returns false if there is no leader.
+/// Hands a SET to the leader, or returns false if there is none. This is needed if a script or
+/// transaction is using the key, or if the SET could remove only the older elements of a
+/// collection.
 [[gnu::noinline]] bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
   if (op.fence != 0) {
-    finish(op, Outcome{}, now);  // The node that forwarded it asks the leader.
+    finish(op, Outcome{}, now);  // The node that forwarded the SET will send it to the leader.
     return true;
   }
   op.keep(operation);
@@ -184,7 +188,7 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
   }
   if (write.has_version && write.version.value.size() >= kLargeValueBytes &&
       !state.siblings.empty() && state.siblings.back().dot == write.version.dot) {
-    // The last sibling's value ends the record.
+    // Share the value with the record, whose last bytes are the last sibling's value.
     write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
   }
   const Durability durability = hints_.durability_of(op);
@@ -258,7 +262,7 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
       core_.hints.end_actor(hint.mapped().ref());
     }
     if (!ok && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
-      return fail_unknown(*op, now);  // its record is still being made
+      return fail_unknown(*op, now);  // The record is still being encoded in the background.
     }
     return waits ? note_stored(*op, ok, now) : void();
   }
@@ -270,7 +274,7 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
     return note_stored(*op, ok, now);
   }
   if (!ok) {
-    // The request is over, or was sent again: what it wrote is lost here all the same.
+    // The request has ended or has a new id, but the local replica has still lost the write.
     ++core_.metrics.storage_failures;
     return KINDRED_BUG(actor_survives_late_failure) ? void() : core_.end_actor(storing.mapped());
   }
@@ -310,7 +314,8 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     return;
   }
   if (write.phase == Phase::kSettling && ack.status == AckStatus::kStored && write.hints.empty()) {
-    return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();  // the last owners
+    // This acknowledgement arrived after the client's reply.
+    return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();
   }
   if (ack.status == AckStatus::kStale) {
     core_.ports.document_wanted(from);
@@ -337,7 +342,8 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     core_.end_actor(op->key.partition());
   }
   note_answer(*op, from, ack, now);
-  // A hint's actor also ends when the hint is delivered: then its target holds the write.
+  // A changed actor means that the local replica may have lost the write. This does not apply to a
+  // hint, whose actor also ends on successful delivery.
   const bool actor_ended = own_failure || (op->home == 0 && write.dot.actor != 0 &&
                                            write.dot.actor != parts_.own.actor(*op));
   if (actor_ended && op->kind != OpKind::kSpread) {
@@ -346,13 +352,14 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
   judge(*op, now);
 }
 
-/// Takes in who holds the write and who doesn't. Those who can't store it get a hint elsewhere.
+/// Records a node's response to the write, and creates a hint if the node could not store it.
 void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) {
   WriteState& write = op.write;
   WriteState::HintPlace* place = write.hint_place(from);
   const bool is_held = ack.status == AckStatus::kStored ||
                        (ack.status == AckStatus::kFilling && KINDRED_BUG(filling_copy_acks));
-  // This node's hint for its home is no second copy beside the home's own, whichever is first.
+  // A replica and this node's hint for that replica count as one acknowledgement, whichever arrives
+  // first.
   const bool is_own_hint = from == core_.self && op.home != 0;
   if (is_held && from == op.home) {
     write.acks.remove(core_.self);
@@ -367,15 +374,17 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
   if (place != nullptr) {
     place->is_over = true;
   }
+  // A corrupt or flushed record would also be refused as a hint.
   const bool is_refused =
       ack.status != AckStatus::kStored && ack.status != AckStatus::kFilling &&
-      ack.status != AckStatus::kRefused;  // what is damaged or dead is so everywhere
+      ack.status != AckStatus::kRefused;
   if (is_refused && from != core_.self && op.kind != OpKind::kSpread) {
     hints_.add(op, target, now);
   }
 }
 
-/// Who may still ack and count, by the list that they, or whom they stand in for, belong to.
+/// Counts the nodes that may still acknowledge the write, separately for the old and new replicas
+/// of a moving partition. A fallback node counts for the replica that it replaces.
 [[gnu::noinline]] OutstandingOfLists Writes::may_still_ack(const Op& op) const {
   OutstandingOfLists outstanding;
   const WriteState& write = op.write;
@@ -414,7 +423,7 @@ Verdict Writes::verdict(const Op& op) const {
     if (is_plainly_met(write.acks, rule)) {
       return Verdict::kMet;
     }
-    // Too few have answered, and the owners that are waited for would do alone.
+    // Fast path: too few nodes have replied, but the pending replicas alone could meet the quorum.
     if (write.hints.empty() && op.home == 0 && write.acks.size() < rule.needed &&
         write.waiting.size() >= std::max({rule.needed, rule.durable, rule.primary})) {
       return Verdict::kPending;
@@ -431,7 +440,7 @@ void Writes::judge(Op& op, Now now) {
   WriteState& write = op.write;
   const Verdict found = verdict(op);
   if (op.kind == OpKind::kSpread) {
-    // Counts all who answer, also where they can't be as many as were asked for.
+    // WAIT counts every replica that replies, even if the requested number cannot be reached.
     if (found == Verdict::kMet || (write.waiting.empty() && write.refused.empty())) {
       complete(op, now);
     }
@@ -445,7 +454,7 @@ void Writes::judge(Op& op, Now now) {
           ? ordering_.decide(op, is_hidden, found == Verdict::kMet && is_strict(op), now)
           : Next::kFail;
   if (next == Next::kWait) {
-    // Only an overtaken SET needs its value again, in a later step.
+    // Only a SET needs to keep its value, because it may be repeated with a higher timestamp.
     if (write.is_register && write.has_version) {
       op.keep_version();
     } else {
@@ -455,7 +464,8 @@ void Writes::judge(Op& op, Now now) {
   }
   if (next == Next::kUnordered && op.fence != 0 &&
       (is_hidden || write.order.phase == WriteOrder::Phase::kOvertaken)) {
-    Outcome overtaken;  // Only the node that forwarded it may write it above the fence.
+    // Only the forwarding node may have the SET repeated with a timestamp above `fence`.
+    Outcome overtaken;
     overtaken.dot = write.dot;
     overtaken.integer = static_cast<int64_t>(write.highest.stamp);
     return finish(op, std::move(overtaken), now);
@@ -471,7 +481,8 @@ void Writes::judge(Op& op, Now now) {
   complete(op, now);
 }
 
-/// Whether primaries alone met the quorum, while the partition moves of both lists.
+/// Returns true if the quorum was met without fallback nodes. While the partition moves, this must
+/// hold for both its old and its new replicas.
 bool Writes::is_strict(const Op& op) const {
   return core_.is_moving(op.key.partition()) && op.kind != OpKind::kSpread
              ? are_strictly_met(op.write.acks, op.quorum.write, op.quorum.write_new)
@@ -495,8 +506,8 @@ bool Writes::is_strict(const Op& op) const {
   finish(op, std::move(outcome), now);
 }
 
-/// An ack reported a higher dot: the register write goes out once more above it, covering what it
-/// covered first.
+/// Repeats a last-write-wins write with a higher timestamp, because a replica reported a dot that
+/// would hide it. The repeat covers the same versions as the first attempt.
 [[gnu::noinline]] void Writes::stamp_again(Op& op, Now now) {
   ++core_.metrics.restamped_writes;
   const AckSet first_acks = op.write.acks;

@@ -18,12 +18,13 @@
 
 namespace kindred {
 
-/// Writes that compute nothing (SET, DPUT, DDEL) and WAIT: stamped above what this node holds and
-/// stored here, then the full state goes to the other owners until W of them hold it (paper,
-/// section 4.5). Atomic commands go to the partition's leader instead.
+/// Runs plain writes (SET, DPUT and DDEL) and WAIT. A write gets a timestamp above the local state
+/// and is stored locally. The key's full state is then sent to the other replicas, and the write
+/// succeeds when W replicas hold it (Dynamo paper, section 4.5). Atomic commands go to the
+/// partition's leader instead.
 class Writes {
  public:
-  /// All of them outlive this.
+  /// The components that this class uses. They must outlive it.
   struct Parts {
     Requests& requests;
     Placing& placing;
@@ -36,21 +37,23 @@ class Writes {
   Writes(ShardCore& core, const Parts& parts);
 
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
-  /// Over what a quorum shows, which is in `op.read`; the operation is kept.
+  /// Starts a write that replaces the versions found by the quorum read in `op.read`.
+  /// CoordinatedOp::keep() must have been called.
   void begin_over_read(CoordinatedOp& op, Now now);
-  /// Stores `state` here, which has the write `op.write` says, and sends it to the other owners:
-  /// they get all of it, never a part. `before`: what was stored.
+  /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`
+  /// summarises the state that it replaces.
   void store(CoordinatedOp& op, const LiveMark& before, const State& state, Now now);
-  /// The same of an OwnState::lone_collection(), which becomes `after`. Fallbacks get the change.
+  /// Like store(), for a large collection whose other replicas are unreachable. `after` replaces
+  /// `held`, and fallback nodes receive only the delta `change`.
   void store_change(CoordinatedOp& op, Collection& held, Collection after, const State& change,
                     Now now);
 
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   void on_peer_down(CoordinatedOp& op, NodeId peer, Now now);
-  /// Owners changed after the write was stored: the new ones' acks count.
+  /// Resends a stored write after the partition's replicas have changed, and collects a new quorum.
   void send_to_new_owners(CoordinatedOp& op, Now now);
-  /// Woken before its time is over: asks again those who went by another epoch.
+  /// Handles a timer before the deadline by retrying the replicas that were in a different epoch.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
   [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
@@ -98,8 +101,10 @@ class Writes {
   WriteHints hints_;
   WriteOrdering ordering_;
   OpenRegisters open_registers_;
-  std::unordered_map<uint64_t, uint16_t> storing_;         // local stores under way -> partition
-  std::unordered_map<uint64_t, KeyHolder> storing_hints_;  // the same of hints coordinated from
+  /// The partition of each pending local store, by request id.
+  std::unordered_map<uint64_t, uint16_t> storing_;
+  /// The key of each pending local hint store, by request id.
+  std::unordered_map<uint64_t, KeyHolder> storing_hints_;
 };
 
 }  // namespace kindred

@@ -1,4 +1,5 @@
-// A write whose record would be a long copy (docs/design/large-values.md).
+// Handles writes whose records are too large to encode on the shard's thread
+// (docs/design/large-values.md).
 #include <memory>
 #include <utility>
 
@@ -6,7 +7,8 @@
 
 namespace kindred {
 
-/// The record is made as it is stored, on another thread. It is read back, and sent then.
+/// Stores the state first, which encodes it on a background thread. The record is then read back
+/// and sent to the other replicas.
 [[gnu::noinline]] void Writes::store_first(Op& op, const LiveMark& before, const State& state,
                                            Now now) {
   if (const OutcomeCode error = core_.size_error(value_bytes(state)); error != OutcomeCode::kOk) {
@@ -38,7 +40,8 @@ namespace kindred {
   load_to_send(op, /*is_committed=*/true, now);
 }
 
-/// A fallback can't read it back: its hint may be delivered and gone by then.
+/// Encodes the state in the background and sends it. A fallback node cannot read the record back
+/// from storage, because its hint may already have been delivered and erased.
 void Writes::encode_to_send(Op& op, State&& state) {
   op.write.phase = Phase::kLoadingAgain;
   op.write.home_clean = state.round;
@@ -52,7 +55,7 @@ void Writes::encode_to_send(Op& op, State&& state) {
     if (Op* waited = parts_.requests.find(id); waited != nullptr) {
       core_.now_ms = later.cluster_ms;
       waited->write.home_record = std::move(*record);
-      // As in send_to_new_owners().
+      // A fallback node cannot continue after an epoch change; see send_to_new_owners().
       return waited->epoch == epoch ? send_hinted(*waited, later) : fail_unknown(*waited, later);
     }
   };

@@ -1,4 +1,5 @@
-// Writes that make no version of their own: they bring a state to the owners.
+// Sends existing states to the replicas without creating a new version, for example for WAIT, key
+// migration and retries.
 #include <algorithm>
 #include <utility>
 
@@ -7,8 +8,8 @@
 
 namespace kindred {
 
-/// WAIT: the state as it is here goes to all other owners; their acks are counted. Where the write
-/// that is waited for is not part of it, they would say nothing about that write.
+/// Implements WAIT by sending the local state to all other replicas and counting their
+/// acknowledgements. The count is 0 if the local state does not include the awaited writes.
 void Writes::spread(Op& op, const Operation& operation, const State& state, Now now) {
   op.write.phase = Phase::kSent;
   op.write.outcome = Outcome{};
@@ -22,7 +23,8 @@ void Writes::spread(Op& op, const Operation& operation, const State& state, Now 
   judge(op, now);
 }
 
-/// What a key was at its old place keeps its dots, so it may be carried any number of times.
+/// Merges a migrated key into its new location. The state keeps its dots, so repeating the
+/// migration is harmless.
 void Writes::carry(Op& op, const Operation& operation, const State& state, Now now) {
   State carried;
   if (core_.cluster().regrouping.phase != Regrouping::Phase::kCarrying ||
@@ -74,10 +76,11 @@ void Writes::note_own_term(Op& op, const State& state) {
   }
 }
 
-/// What is stored here already is gathered a quorum for under the new rules, also where this node
-/// has lost the partition meanwhile: then it sends, and counts for nothing.
+/// This also works if this node is no longer a replica of the partition. It then sends the write
+/// but does not count towards the quorum.
 void Writes::send_to_new_owners(Op& op, Now now) {
-  // A fallback's hint may be gone to one who is an owner now. What it was to stamp again goes on.
+  // A fallback node cannot resend, because its hint may already have been delivered. It fails the
+  // write unless the state is already being reloaded.
   if (op.home != 0) {
     return op.write.phase == Phase::kLoadingAgain ? void() : fail_unknown(op, now);
   }
@@ -85,7 +88,8 @@ void Writes::send_to_new_owners(Op& op, Now now) {
   load_to_send(op, /*is_committed=*/false, now);
 }
 
-/// `is_committed`: under the request's id of now, so the engine's answer to that counts.
+/// Reloads the key and sends it to the replicas. `is_committed` means that the write was stored
+/// under the request's current id and need not be stored again.
 void Writes::load_to_send(Op& op, bool is_committed, Now now) {
   op.write.phase = Phase::kLoadingAgain;
   op.write.is_change = false;

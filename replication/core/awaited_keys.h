@@ -7,11 +7,12 @@
 
 namespace kindred {
 
-/// Keys that clients wait for, and which of them are to be looked at again (KeyWaits). By key hash:
-/// of two keys with one hash both count as written.
+/// Tracks the keys that blocked clients wait for, and which of them KeyWaits must check again. Keys
+/// are identified by hash, so a collision only causes an extra check.
 class AwaitedKeys {
  public:
-  /// A queue begins. `takes`: those in it take what comes, else they read it.
+  /// Registers a wait queue for the key. `takes` is true if its clients consume elements, like
+  /// BLPOP, rather than read them, like XREAD.
   void add(uint64_t key_hash, bool takes) {
     Awaited& key = keys_[key_hash];
     ++key.queues;
@@ -25,13 +26,13 @@ class AwaitedKeys {
     }
   }
   bool contains(uint64_t key_hash) const { return keys_.contains(key_hash); }
-  /// Whether somebody waits to take something of the key.
+  /// Returns true if a client is waiting to consume an element of the key.
   bool has_takers(uint64_t key_hash) const {
     const auto place = keys_.find(key_hash);
     return place != keys_.end() && place->second.takers > 0;
   }
 
-  /// The key was written, and something lives in it.
+  /// Records a write that left the key non-empty, and schedules a check if clients wait for it.
   void note_written(uint64_t key_hash) {
     if (keys_.empty()) [[likely]] {
       return;
@@ -41,7 +42,7 @@ class AwaitedKeys {
       look_at(key_hash, place->second);
     }
   }
-  /// How often it was, of a key that is waited for.
+  /// Returns how often the key has been written since it was registered with add().
   uint64_t writes(uint64_t key_hash) const { return keys_.at(key_hash).writes; }
 
   void look_at(uint64_t key_hash) {
@@ -50,7 +51,8 @@ class AwaitedKeys {
     }
   }
   bool any_to_look_at() const { return !due_.empty(); }
-  /// Each once. Some may be waited for no more.
+  /// Returns and clears the key hashes that need a check. Each appears once, and some may no longer
+  /// have waiters.
   std::vector<uint64_t> take_to_look_at() {
     for (const uint64_t key_hash : due_) {
       if (const auto place = keys_.find(key_hash); place != keys_.end()) {
@@ -63,7 +65,7 @@ class AwaitedKeys {
  private:
   struct Awaited {
     uint32_t queues = 0;
-    uint32_t takers = 0;  // queues of them
+    uint32_t takers = 0;  // The number of queues whose clients consume elements.
     uint64_t writes = 0;
     bool is_due = false;
   };

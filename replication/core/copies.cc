@@ -7,7 +7,7 @@
 namespace kindred {
 
 bool SweepTrack::is_ahead(const KeyRef& other) const {
-  // In the order in which the engine keeps records.
+  // Compare keys in the storage engine's order.
   return !has_begun || std::tuple(slot, hash, key.size(), std::string_view(key)) <
                            std::tuple(other.slot, other.hash, other.key.size(), other.key);
 }
@@ -20,7 +20,8 @@ void Copies::note_change(const KeyRef& key, const LiveMark& before, const LiveMa
                          uint64_t now_ms) {
   Copy& copy = at(key.partition);
   const bool is_first = copy.sweep && copy.sweep->note_written(key);
-  // What was there before is not in a count that began anew.
+  // If the sweep reset the count and has not reached this key, the old state was never counted and
+  // must not be subtracted.
   const DatabaseId database = database_of(key.key);
   if (is_first && has_database(copy.sweep->counts_anew, database)) [[unlikely]] {
     copy.count.of(database).change(LiveMark(), after, now_ms);

@@ -15,63 +15,83 @@
 
 namespace kindred {
 
-/// What a partition's copy here is good for (DESIGN: a copy is whole or filling).
+/// The state of this node's replica of a partition (docs/design/requests.md).
 enum class CopyState : uint8_t {
-  kNone,       // not an owner
-  kFilling,    // stores writes, counts for no quorum, coordinates nothing
-  kArriving,   // of a new owner that has lost nothing: counts for W of the new, serves nothing yet
-  kWhole,      // serves where its node is among the serving owners
-  kDeparting,  // no owner's any more: takes part in nothing, goes once all owners hold what it
-               // holds
+  kNone,  // This node has no replica of the partition.
+  /// The replica is bootstrapping. It stores writes, but neither counts towards quorums nor
+  /// coordinates requests.
+  kFilling,
+  /// The partition is moving to this node. The replica counts towards the new replicas' write
+  /// quorum, but serves no requests yet.
+  kArriving,
+  /// The replica is fully bootstrapped. It serves requests if this node is in the active preference
+  /// list.
+  kWhole,
+  /// The partition has moved away. The replica serves nothing and is erased once all current
+  /// replicas have its data.
+  kDeparting,
 };
 
-/// How far a sweep has come in a copy, and what was written ahead of it since it began: a record
-/// that the sweep finds there is as it was only where its key is not among these. Keys are told
-/// apart by their hash: of two with one hash the sweep may pass one by.
+/// The progress of a sweep, which scans a replica to erase flushed records and recount keys. It
+/// also records the keys that were written ahead of the sweep's position, which the sweep must
+/// skip. Keys are identified by hash, so a collision may skip an unchanged key.
 struct SweepTrack {
-  DatabaseSet counts_anew = 0;  // their counts began at nothing when the sweep did
+  DatabaseSet counts_anew = 0;  // The databases whose key counts were reset when the sweep started.
   bool has_begun = false;
-  uint16_t slot = 0;  // of the last record swept
+  uint16_t slot = 0;  // `slot`, `hash` and `key` identify the last record that was swept.
   uint64_t hash = 0;
   std::string key;
   std::unordered_set<uint64_t> written;
 
   bool is_ahead(const KeyRef& other) const;
-  /// True where it is the key's first write ahead of the sweep.
+  /// Records a write. Returns true if the sweep has not reached the key and this is its first write
+  /// since the sweep started.
   bool note_written(const KeyRef& other);
 };
 
-/// Where the reaping of a partition stands at this node (docs/design/reaping.md); kept in the
-/// engine, beside the records. Each number only grows in the life of a copy.
+/// This node's progress in a partition's reap rounds, which remove tombstones
+/// (docs/design/reaping.md). Data is "clean for" a round if it contains nothing that rounds up to
+/// that one removed. The mark is stored with the records, and its numbers only increase unless the
+/// replica loses data.
 struct RoundMark {
-  Round round = 0;   // the last one agreed: the copy takes in nothing that is clean for less
-  Round clean = 0;   // the copy shows nothing that a round up to this one reaped
-  Round bar = 0;     // what hints must be clean for to be taken in
-  Round begins = 0;  // what a hint is clean for that begins here: an owner has voted for it
+  /// The last committed reap round. The replica rejects states that are not clean for it.
+  Round round = 0;
+  Round clean = 0;  // The latest reap round whose removed data the replica is known not to contain.
+  Round bar = 0;  // The reap round that an incoming hint must be clean for.
+  /// The reap round with which new local hints are labelled. At least one replica has voted for it.
+  Round begins = 0;
 };
 
-/// What each request looks at stands first, in one line of the processor's cache.
+/// This node's replica of one partition. The fields that every request reads come first, so that
+/// they share a cache line.
 struct alignas(64) Copy {
   CopyState state = CopyState::kNone;
-  /// Whole for the old list of a move, and on its way to be so for the new one, of which fewer have
-  /// to be read.
+  /// True if the replica is fully bootstrapped but must still merge from its peers, because the
+  /// partition is moving to fewer replicas and smaller read quorums.
   bool catches_up = false;
-  /// Records were taken out of it, and it has not been filled since. Stored with its mark.
+  /// True if the replica lost records and has not been bootstrapped since. The flag is stored with
+  /// the RoundMark.
   bool lacks_records = false;
   ActorId actor = 0;
   RoundMark mark;
-  double read_p99_us = 1000;        // streaming estimate; decides when a read is hedged
-  std::optional<SweepTrack> sweep;  // while one is to go over the copy or does
+  /// An estimate of the 99th percentile read latency, which decides when a read is hedged.
+  double read_p99_us = 1000;
+  std::optional<SweepTrack> sweep;  // Set while a sweep of this replica is scheduled or running.
   CopyCount count;
   CopyTree tree;
-  RoundMark saved_mark;      // as handed to the engine last
-  bool knows_round = false;  // where not, an owner has to be asked before anything is taken in
-  Round empties_to = 0;      // not 0: it may show what this round reaped, and is being emptied
-  std::vector<std::pair<uint64_t, Digest>> reaped;  // key hash, state; by the last round; sorted
-  uint64_t pulls_until_us = 0;  // a long catch-up goes on, which a reap round would make begin anew
+  RoundMark saved_mark;  // The mark that was last passed to the storage engine.
+  /// If false, the replica must learn the current reap round from a peer before it accepts data.
+  bool knows_round = false;
+  Round empties_to = 0;  // If not 0, the replica missed this reap round and is being emptied.
+  /// The sorted key hashes and digests of the states that the last reap round removed.
+  std::vector<std::pair<uint64_t, Digest>> reaped;
+  /// Until this time, a long catch-up of a large collection is running, which a reap round would
+  /// force to restart.
+  uint64_t pulls_until_us = 0;
 };
 
-/// The copies of one shard, by partition. Partitions of other shards stay kNone.
+/// The replicas of one shard, indexed by partition. The partitions of other shards have the state
+/// kNone.
 class Copies {
  public:
   void resize(uint32_t partitions) { copies_.resize(partitions); }
@@ -79,13 +99,13 @@ class Copies {
   Copy& at(uint16_t partition) { return copies_[partition]; }
   const Copy& at(uint16_t partition) const { return copies_[partition]; }
   uint32_t count(CopyState state) const;
-  /// Brings near what note_change() will need.
+  /// Prefetches the memory that note_change() will access.
   [[gnu::always_inline]] void expect_change(const KeyRef& key) const {
     const Copy& copy = at(key.partition);
     __builtin_prefetch(&copy.count, 1);
     copy.tree.prefetch({key.slot, key.hash});
   }
-  /// Counts a key's change in its copy, and tells the copy's tree.
+  /// Updates the replica's key counts and Merkle tree after a key has changed.
   void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                    uint64_t now_ms);
 

@@ -9,13 +9,15 @@
 
 namespace kindred {
 
-/// What happened to keys at a shard's copies without a client's request, gathered until the driver
-/// takes it (docs/design/news.md). Keys are full keys.
+/// Collects key changes that no current client request caused, namely expirations and late writes.
+/// The server turns them into keyspace events and cache invalidations. Keys include their database
+/// prefix.
 struct CopyNews {
-  /// A write that comes so long after it was stamped is late.
+  /// A write counts as late if it arrives this long after its timestamp.
   static constexpr uint64_t kLateMs = 500;
 
-  /// By this copy the key died by time. It did, if so many copies say the same.
+  /// A key that has expired on this replica. The expiry is confirmed once `copies_needed` replicas
+  /// report it.
   struct Expired {
     std::string key;
     uint64_t at_ms = 0;
@@ -24,11 +26,12 @@ struct CopyNews {
 
   bool wants_late = false;
   std::vector<Expired> expired;
-  bool misses_expired = false;  // keys may have died that are not found yet
-  /// Changed by what was written long before: reads may show it only from now on.
+  bool misses_expired = false;  // True if some keys may have expired without being found yet.
+  /// The keys that were changed by late writes, which earlier reads may have missed.
   std::vector<std::string> late;
 
-  /// `stamp`: of the write; 0 for what a repair or a hint brings.
+  /// Records the key if the write is late. `stamp` is the write's timestamp, or 0 for a repair or
+  /// hint, which always counts as late.
   void note_arrival(const KeyRef& key, Stamp stamp, Now now) {
     if (wants_late && stamp_unix_ms(stamp) + kLateMs < now.cluster_ms) {
       late.emplace_back(key.key);

@@ -7,8 +7,8 @@ namespace kindred {
 
 namespace {
 
-// A tree is built anew, eight times as deep, when its leaves hold four times what suits: a few
-// rebuilds in the life of a copy that grows.
+// A tree is rebuilt when its leaves hold four times the target number of keys. The new tree is
+// sized for kGrowth times the current keys, so rebuilds are rare.
 constexpr uint64_t kKeysPerLeafMax = 4 * MerkleTree::kKeysPerLeaf;
 constexpr uint64_t kGrowth = 4;
 
@@ -34,7 +34,7 @@ void CopyTree::restore(MerkleTree&& saved) {
 
 void CopyTree::doubt() {
   is_exact_ = false;
-  is_unchecked_ = false;  // it is built anew
+  is_unchecked_ = false;  // The rebuild makes verification unnecessary.
   build_.reset();
 }
 

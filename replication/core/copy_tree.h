@@ -9,13 +9,15 @@
 
 namespace kindred {
 
-/// What a copy's tree knows of a key in this state; 0: never written.
+/// Returns the digest that represents the state in the Merkle tree. It is 0 only for a key that was
+/// never written.
 [[nodiscard]] Digest tree_digest(const State& state);
 
-/// The Merkle tree of one copy, and its rebuilding while it goes on serving.
+/// The Merkle tree of one replica. The tree can be rebuilt while the replica keeps serving
+/// requests.
 class CopyTree {
  public:
-  /// Must come before anything else; the copy is empty.
+  /// Initialises an empty tree for the given hash slots. Call this first.
   void shape(SlotRange slots);
   bool is_shaped() const { return tree_.level() != 0; }
 
@@ -30,39 +32,40 @@ class CopyTree {
       tree_.prefetch(key);
     }
   }
-  /// Something changed that change() was not told of.
+  /// Marks the tree as needing a rebuild, because the data may have changed without a call to
+  /// change().
   void doubt();
-  /// An exchange found that this tree and a peer's differ, and no key that does. Twice while this
-  /// tree stays as it is: one of them is wrong. Then it is in doubt, unless it was built from what
-  /// is stored and has not changed since. True where it came into doubt.
+  /// Records that anti-entropy found different trees but no differing key. If this happens twice
+  /// with the same root, one of the trees is wrong. This tree is then marked for a rebuild, unless
+  /// it is unchanged since its last one. Returns true if it was marked.
   [[nodiscard]] bool note_fruitless_exchange();
-  /// The copy is empty now, or gone.
+  /// Empties the tree after the replica was emptied or removed.
   void reset();
 
-  /// Makes the tree of an empty copy as deep as a tree may be, for many keys that come before the
-  /// next fit().
+  /// Gives an empty tree its maximum depth, in preparation for adding many keys before the next
+  /// fit().
   void deepen(uint8_t level_max);
 
-  /// The copy holds what `saved` says, as far as anybody knows: is_unchecked() until a check or a
-  /// rebuild has gone over what is stored.
+  /// Installs a tree that was saved at shutdown. is_unchecked() is true until the tree has been
+  /// verified against storage or rebuilt.
   void restore(MerkleTree&& saved);
   bool is_unchecked() const { return is_unchecked_; }
-  /// As begin_build(), to compare with.
+  /// Starts building a second tree from storage, in order to verify the current one.
   void begin_check();
-  /// The check is complete. False: the tree was wrong. What was found is the tree from now on.
+  /// Replaces the tree with the one that begin_check() started. Returns false if they differed.
   [[nodiscard]] bool finish_check();
 
-  /// Whether it tells what the copy holds. Where not, it is to be built anew.
+  /// Returns true if the tree matches the replica's data, and false if it needs a rebuild.
   bool is_exact() const { return is_exact_; }
-  /// Folds a tree that is deeper than suits. True where it should be built anew: in doubt, or with
-  /// many more keys than leaves.
+  /// Shrinks the tree if it is too deep for its number of keys. Returns true if a rebuild should
+  /// start, because the tree may be wrong or has too many keys per leaf.
   [[nodiscard]] bool fit(uint8_t level_max);
 
-  /// Begins a rebuild at the level that suits. It is over when finish() took it, or at the next
-  /// doubt(), after which building() is null.
+  /// Starts a rebuild at a depth that suits the number of keys. finish_build() completes it, and
+  /// doubt() cancels it.
   void begin_build(uint8_t level_max);
   TreeBuild* building() { return build_.get(); }
-  /// The rebuild is complete: it is the tree from now on.
+  /// Replaces the tree with the completed rebuild.
   void finish_build();
   void abandon_build() { build_.reset(); }
 
@@ -74,8 +77,9 @@ class CopyTree {
   bool is_exact_ = true;
   bool is_unchecked_ = false;
   std::unique_ptr<TreeBuild> build_;
-  std::optional<uint64_t> fruitless_root_;  // at the last exchange that found no key
-  std::optional<uint64_t> built_root_;      // when it was last built from what is stored
+  /// The root hash at the last anti-entropy exchange that found no differing key.
+  std::optional<uint64_t> fruitless_root_;
+  std::optional<uint64_t> built_root_;  // The root hash when the tree was last built from storage.
 };
 
 }  // namespace kindred

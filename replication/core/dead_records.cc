@@ -5,7 +5,8 @@
 namespace kindred {
 
 DeadRecords::DeadRecords(const ClusterDocument& cluster)
-    // A regrouping leaves a list of databases, until a FLUSHALL has made dead what it left behind.
+    // After a key migration, the database list stays non-empty until a FLUSHALL. An empty list
+    // therefore means that one timestamp applies to all keys.
     : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
       groups_(cluster.keyspaces),
       other_groups_(cluster.regrouping.is_under_way() ? cluster.regrouping.other

@@ -8,16 +8,16 @@
 
 namespace kindred {
 
-/// What a cluster document makes dead: versions from before their database's last flush, and all
-/// that lies where its key does not belong any more (Regrouping).
+/// Determines which stored data the cluster configuration has made obsolete: versions from before
+/// their database's last flush, and records that a key migration left at their old location.
 class DeadRecords {
  public:
   DeadRecords() = default;
   explicit DeadRecords(const ClusterDocument& cluster);
 
-  /// Versions of the key that are stamped at or below this are dead.
+  /// Returns the timestamp up to which the key's versions are obsolete.
   Stamp up_to(const KeyRef& key) const { return are_all_alike_ ? stamps_[0] : of_key(key); }
-  /// The databases in which more may be dead than by `before`.
+  /// Returns the databases that may contain more obsolete data than they did under `before`.
   DatabaseSet changed_since(const DeadRecords& before) const;
 
  private:
@@ -26,7 +26,7 @@ class DeadRecords {
   bool are_all_alike_ = true;
   std::array<Stamp, kDatabases> stamps_{};
   KeyGroups groups_;
-  KeyGroups other_groups_;  // the same unless keys are being moved
+  KeyGroups other_groups_;  // Equal to `groups_` unless a key migration is in progress.
 };
 
 }  // namespace kindred

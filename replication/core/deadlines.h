@@ -9,9 +9,9 @@ namespace kindred {
 
 inline constexpr uint64_t kUsPerMs = 1000;
 
-/// Deadlines of requests in buckets of kTickUs: adding and expiring cost a push and a look. Ids
-/// that are over by then are skipped by the caller. What is added as others expire is due at the
-/// next tick at the soonest: next_tick_ is always one whose bucket is yet to be looked at.
+/// A timer wheel for request deadlines, with a resolution of kTickUs. Timers cannot be cancelled,
+/// so the caller must ignore the ids of finished requests. A timer that is added during expire()
+/// fires no earlier than the next tick.
 class Deadlines {
  public:
   static constexpr uint64_t kTickUs = 5000;
@@ -46,7 +46,8 @@ class Deadlines {
     uint64_t tick;
   };
   static constexpr uint64_t kBuckets = 1024;
-  static constexpr size_t kKeptItems = 1024;  // whose memory a bucket keeps
+  /// The largest capacity that an emptied bucket retains.
+  static constexpr size_t kKeptItems = 1024;
 
   template <typename Due>
   void take(std::vector<Item>& bucket, uint64_t now_tick, Due due) {
@@ -54,14 +55,14 @@ class Deadlines {
     taken_.swap(bucket);
     for (const Item& item : taken_) {
       if (item.tick > now_tick) {
-        bucket.push_back(item);  // a later round of the wheel
+        bucket.push_back(item);  // The timer is due in a later revolution of the wheel.
         continue;
       }
       --size_;
       due(item.id);
     }
     if (taken_.capacity() > kKeptItems) {
-      std::vector<Item>().swap(taken_);  // after a burst
+      std::vector<Item>().swap(taken_);  // Release the memory after a burst of requests.
     }
   }
 

@@ -9,7 +9,7 @@ namespace kindred {
 namespace {
 
 constexpr size_t kBytesAroundKey = 112;
-/// A key that reaches the copy so long after its end is no news any more.
+/// A key that reaches this replica this long after its expiry time causes no notification.
 constexpr uint64_t kDeadOnArrivalMs = 10'000;
 
 uint64_t expiry_end_of(const LiveMark& mark) {
@@ -31,7 +31,8 @@ void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMa
   if (expiry_end_of(before) != 0 && expiry_end_of(before) != expiry_end_of(after)) {
     if (const auto at = keys_.find({expiry_end_of(before), key.hash}); at != keys_.end()) {
       Entry entry = take(at);
-      // A removal found the key alive, however late it comes here.
+      // A deleted key is not reported as expired. It still existed when the deletion ran, even if
+      // the deletion arrives here late.
       if (entry.dies_at_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
         replaced_.push_back(std::move(entry));
       }

@@ -14,12 +14,12 @@
 
 namespace kindred {
 
-/// The keys of a shard's copies that die by time, the soonest first, while somebody wants to hear
-/// of them. Where they take too much memory it has those before its horizon alone. Stores keep it
-/// right; ExpiryWatch puts in what was there before.
+/// An index of a shard's keys by expiry time, maintained only while expiry notifications are
+/// needed. At its memory limit, it keeps only the keys that expire first. Writes update the index,
+/// and ExpiryWatch adds the keys that were already stored.
 class ExpiryIndex {
  public:
-  /// The order of the keys: when one dies, then its hash.
+  /// The sort key of the index: the expiry time, then the key hash.
   using Moment = std::pair<uint64_t, uint64_t>;
   struct Entry {
     uint64_t dies_at_ms = 0;
@@ -29,7 +29,7 @@ class ExpiryIndex {
   explicit ExpiryIndex(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   bool is_on() const { return is_on_; }
-  /// Either way it is empty afterwards.
+  /// Enables or disables the index, and clears it in either case.
   void turn(bool is_on);
   void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                    uint64_t now_ms) {
@@ -38,21 +38,22 @@ class ExpiryIndex {
     }
   }
 
-  /// A page of records is being read. Of a key that changes meanwhile it may show what is no more.
+  /// Marks the start of reading a page of records. add_found() ignores keys that change during the
+  /// read, because the page may be stale for them.
   void begin_page() { changed_.emplace(); }
   void add_found(const KeyRef& key, uint64_t dies_at_ms);
   void end_page() { changed_.reset(); }
 
-  /// Keys from here on were left out; nothing: none was.
+  /// Returns the position from which keys were omitted to save memory, or nullopt if none were.
   const std::optional<Moment>& horizon() const { return horizon_; }
   bool has_room() const { return bytes_ <= bytes_max_ / 2; }
-  /// Before those that were left out are looked for.
+  /// Lets the index accept all keys again. Call this before scanning for the omitted keys.
   void lift_horizon() { horizon_.reset(); }
   void drop(DatabaseSet databases);
 
-  /// Takes out those that died up to that time, `count_max` at most.
+  /// Removes and returns up to `count_max` keys that expired at or before `up_to_ms`.
   std::vector<Entry> take_dead(uint64_t up_to_ms, size_t count_max);
-  /// Those that had died, and were written again before they were taken out.
+  /// Returns the keys that expired and were overwritten before take_dead() returned them.
   std::vector<Entry>& replaced() { return replaced_; }
 
  private:
@@ -67,7 +68,8 @@ class ExpiryIndex {
   Keys keys_;
   size_t bytes_ = 0;
   std::optional<Moment> horizon_;
-  std::optional<std::unordered_set<uint64_t>> changed_;  // hashes, while a page is read
+  /// The hashes of the keys that changed during the current page read.
+  std::optional<std::unordered_set<uint64_t>> changed_;
   std::vector<Entry> replaced_;
 };
 

@@ -9,7 +9,8 @@ namespace kindred {
 
 namespace {
 
-/// Only hints have a round, and a scan reads none. So there it says that a state is an outline.
+/// Only hints use State::round, and SCAN reads no hints. SCAN therefore reuses the field to mark a
+/// state as a collection summary.
 constexpr Round kRoundOfOutlines = 1;
 
 }  // namespace
@@ -18,8 +19,8 @@ LiveMark HeldKey::mark() const {
   return large != nullptr ? live_mark(*large) : live_mark(state);
 }
 
-/// As that of the same state: all elements are one version, and an element's life ends no earlier
-/// than that of those written before it.
+/// The result equals that for the full state. A summary is sufficient, because all elements count
+/// as one version and newer elements never expire before older ones.
 LiveMark live_mark(const Collection& collection) {
   static_assert(Collection::kOutlinedElements >= LiveMark::kActorsMax);
   const bool lives_on = collection.ends().empty() && collection.size() > 0;
@@ -46,7 +47,8 @@ void strip_for_scan(const RangeEntry& entry, State* state) {
   }
 }
 
-/// An outline has all ends, so these merge as ever. But that it lacks an element says nothing.
+/// Merges two states that may be collection summaries. A summary has all expiry markers but omits
+/// most elements, so a missing element must not be treated as removed.
 State merge_scanned(const State& a, const State& b) {
   State merged = merge(a, b);
   const auto is_element = [&merged](const Sibling& sibling) {

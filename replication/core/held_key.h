@@ -7,17 +7,19 @@
 
 namespace kindred {
 
-/// What a copy holds of a key.
+/// The local replica's state of a key.
 struct HeldKey {
-  State state;                  // of a large collection its head alone: context and floor
-  Collection* large = nullptr;  // good until the key is stored, or the step ends
+  State state;  // The key's state, or only its context and floor if `large` is set.
+  /// The large in-memory collection, or null. The pointer is valid until the key is stored or the
+  /// current call into the shard returns.
+  Collection* large = nullptr;
 
   Digest digest() const { return large != nullptr ? large->digest() : kindred::digest(state); }
   Dot highest_dot() const { return large != nullptr ? large->highest_dot() : state.highest_dot(); }
   LiveMark mark() const;
-  /// By the number of its elements, or by its bytes.
+  /// Returns true if the key has many elements or large values.
   bool is_large() const { return large != nullptr || value_bytes(state) >= kLargeValueBytes; }
-  /// Makes all of it a state.
+  /// Copies a large collection into `state`, so that `state` is complete.
   void take_full_state() {
     if (large != nullptr) {
       state = large->full_state();
@@ -27,10 +29,11 @@ struct HeldKey {
 };
 
 [[nodiscard]] LiveMark live_mark(const Collection& collection);
-/// Of the key, also where the entry has its outline. `state`: what the entry's record says.
+/// Returns the LiveMark of the full key, even if the entry holds only a summary of a collection.
+/// `state` is the entry's decoded record.
 [[nodiscard]] LiveMark live_mark(const RangeEntry& entry, const State& state);
-/// Makes of the entry's state what a scan sends, and merges with other copies'. That shows whether
-/// the key lives, and its type.
+/// Removes the values from a state, because SCAN only needs to know the key's type and whether it
+/// exists.
 void strip_for_scan(const RangeEntry& entry, State* state);
 [[nodiscard]] State merge_scanned(const State& a, const State& b);
 

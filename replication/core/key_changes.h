@@ -5,9 +5,8 @@
 
 namespace kindred {
 
-/// Counts the changes of keys whose states somebody holds on to from one step to the next, so that
-/// it can tell whether they are still what the copy holds. By key hash: of two keys with one hash
-/// both count as changed.
+/// Counts the changes to watched keys, so that asynchronous work can detect that a state it loaded
+/// is stale. Keys are identified by hash, so a collision counts as a change.
 class KeyChanges {
  public:
   void watch(uint64_t key_hash) { ++watched_[key_hash].watchers; }
@@ -18,7 +17,7 @@ class KeyChanges {
     }
   }
   bool is_watched(uint64_t key_hash) const { return watched_.contains(key_hash); }
-  /// Of a key that is watched.
+  /// Returns the number of changes to the key, which must be watched.
   uint64_t count(uint64_t key_hash) const { return watched_.at(key_hash).changes; }
 
   void note(uint64_t key_hash) {

@@ -26,7 +26,7 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
       return status;
     }
     if (keys.size() > 1) {
-      held->back().state.own();  // the next load may use the same memory
+      held->back().state.own();  // The next load may reuse the buffer.
     }
   }
   return LoadStatus::kLoaded;
@@ -45,7 +45,7 @@ void KeyLoads::wait(Keys keys, Then then) {
   while (first + 1 < keys.size() && core_.large_keys.find(keys[first]) != nullptr) {
     ++first;
   }
-  ask_engine(number, first);  // the others follow it
+  ask_engine(number, first);  // go_on() loads the remaining keys when this read completes.
 }
 
 void KeyLoads::ask_engine(uint64_t number, size_t key) {
@@ -63,7 +63,8 @@ void KeyLoads::hold(Loading::Key& key, State&& state) {
   key.changes = core_.key_changes.count(key.key.hash());
 }
 
-/// Loads what is missing, and again what has changed meanwhile, until all is there in one step.
+/// Loads the missing keys and reloads those that have changed, until all keys are current at the
+/// same time.
 void KeyLoads::go_on(uint64_t number, Now now) {
   Loading& loading = loading_.at(number);
   for (size_t i = 0; i < loading.keys.size(); ++i) {

@@ -14,7 +14,7 @@
 
 namespace kindred {
 
-/// Keys of one request, mostly one.
+/// The keys of one request. Most requests have a single key.
 class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
  public:
   using small_vector::small_vector;
@@ -23,26 +23,26 @@ class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
   }  // NOLINT(google-explicit-constructor)
 };
 
-/// Loads what this node's copies hold of some keys, all of it as it is at one moment. What the
-/// engine can't tell at once is waited for, so an answer may come within the call or in a later
-/// step. Damaged records are put aside.
+/// Loads a consistent snapshot of several keys from the local replicas. The callback runs
+/// immediately if the storage engine can answer without blocking, and later otherwise. Corrupt
+/// records are quarantined.
 class KeyLoads {
  public:
   using Keys = std::span<const KeyRef>;
-  /// `status`: kLoaded, or kFailed where one of the keys could not be loaded. `held`: key
-  /// by key; that of a single key may borrow bytes that are good until the next load or store.
+  /// Receives one entry in `held` for each key. `status` is kFailed if any key could not be loaded.
+  /// The state of a single key may borrow bytes that are valid only until the next load or store.
   using Then = std::function<void(LoadStatus status, Keys keys, std::span<HeldKey> held, Now now)>;
   using Held = boost::container::small_vector<HeldKey, 1>;
 
   explicit KeyLoads(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
 
-  /// Within this step; kPending where the engine can't: wait() then.
+  /// Loads the keys without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(Keys keys, Held* held);
-  /// All of it as a state.
+  /// Loads the full state of one key without blocking, even if it is a large collection.
   [[nodiscard]] LoadStatus try_load_one(const KeyRef& key, State* state) {
     return core_.load(key, state);
   }
-  /// Calls `then` in a later step.
+  /// Loads the keys asynchronously. `then` never runs during this call.
   void wait(Keys keys, Then then);
   template <typename Function>
   void load(Keys keys, Now now, Function&& then) {
@@ -54,30 +54,32 @@ class KeyLoads {
     then(status, keys, std::span<HeldKey>(held.data(), held.size()), now);
   }
 
-  /// All hints that this node has of the key, in a later step.
+  /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
   using ThenHints = std::function<void(LoadStatus status, HintsOfKey& hints, Now now)>;
   void wait_for_hints(const KeyRef& key, ThenHints then);
 
   void on_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
   void on_hints_read(HintReader::Done&& done, Now now);
-  /// Keys may be of other partitions than before.
+  /// Recomputes the partitions of the keys being loaded after partitions were split.
   void on_new_partitions();
 
  private:
-  /// Keys of which some have to be waited for.
+  /// A load that is waiting for the storage engine.
   struct Loading {
     struct Key {
       KeyHolder key;
-      State state;           // owned
-      bool is_held = false;  // `state` is what the copy held after so many changes
+      State state;  // The loaded state, which owns its values.
+      // True if `state` is loaded. It is current as long as the key's change count equals
+      // `changes`.
+      bool is_held = false;
       uint64_t changes = 0;
     };
     std::vector<Key> keys;
-    size_t awaited = 0;  // so many the engine reads now
+    size_t awaited = 0;  // The number of storage reads in progress.
     Then then;
   };
 
-  /// One key that the engine reads.
+  /// Identifies the load and the key to which a storage read belongs.
   struct Asked {
     uint64_t loading = 0;
     size_t key = 0;
@@ -90,9 +92,10 @@ class KeyLoads {
   void end(uint64_t number, LoadStatus status, Now now);
 
   ShardCore& core_;
-  std::unordered_map<uint64_t, Loading> loading_;          // by a number of its own
-  std::unordered_map<uint64_t, Asked> asked_;              // by token
-  std::unordered_map<uint64_t, ThenHints> reading_hints_;  // the same
+  std::unordered_map<uint64_t, Loading> loading_;  // The loads in progress, by sequence number.
+  std::unordered_map<uint64_t, Asked> asked_;  // The storage reads in progress, by token.
+  /// The callbacks of the hint reads in progress, by token.
+  std::unordered_map<uint64_t, ThenHints> reading_hints_;
   uint64_t counter_;
 };
 

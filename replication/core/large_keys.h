@@ -14,12 +14,12 @@
 
 namespace kindred {
 
-/// The large collections that a shard has in memory. All that they hold was handed to the engine,
-/// so each may be forgotten at any time; those that were used last stay.
+/// A shard's LRU cache of large collections. Every change is also passed to the storage engine, so
+/// an entry may be evicted at any time.
 class LargeKeys {
  public:
   using Shared = std::shared_ptr<const Collection>;
-  /// What is left of a huge one that had to make room, so that walks over all keys don't load it.
+  /// A summary of an evicted huge collection, kept so that scans do not have to reload it.
   struct Outline {
     KeyHolder key;
     State state;
@@ -27,33 +27,36 @@ class LargeKeys {
   };
 
   bool empty() const { return places_.empty(); }
-  /// Null where it is not here. Good until the key is dropped.
+  /// Returns the cached collection, or null. The pointer is valid until the key is dropped.
   Collection* find(const KeyRef& key) { return may_have(key) ? use(key) : nullptr; }
-  /// The same of one that is here, for who keeps it longer.
+  /// Returns shared ownership of a collection, which must be in the cache.
   Shared share(const KeyRef& key) const { return places_.at(key.hash)->collection; }
-  /// Null where there is none. Good until the next change.
+  /// Returns the summary of an evicted collection, or null. The pointer is valid until the cache
+  /// changes.
   const Outline* find_outline(const KeyRef& key) const;
-  /// In place of what is here of the key. Null, and nothing is added, beside another key of its
-  /// hash: clients can find such keys.
+  /// Adds or replaces the key's collection. Returns null and adds nothing if a different cached key
+  /// has the same hash, which clients can provoke.
   Collection* add(const KeyRef& key, Collection collection);
   void drop(const KeyRef& key) {
     if (has_had_any_ && key.hint_for == 0) {
       erase(key);
     }
   }
-  /// Drops all for which it is true. `outline`: see Collection.
+  /// Drops the entries for which the predicate is true. The predicate receives the key and the
+  /// collection's summary.
   void drop_if(const std::function<bool(const KeyRef& key, const State& outline)>& is_dropped);
-  /// Drops those that nobody has used since the last call.
+  /// Drops the collections that have not been used since the previous call.
   void drop_unused();
 
-  /// Drops those that were not used for the longest time until the rest takes no more, or is one.
-  /// Huge ones (kHugeElements) take long to come back. So they have a bound of their own, beside
-  /// which the largest stays, and so do those that are `in_use`.
+  /// Evicts the least recently used collections until the rest fit the limit or only one remains.
+  /// Huge collections (kHugeElements) are slow to reload, so they have a separate limit, from which
+  /// the largest one and those in `in_use` are exempt.
   void keep_within(size_t large_bytes_max, size_t huge_bytes_max, const KeyChanges& in_use);
-  /// Freeing a huge one takes long: it is left to who calls take_discarded(), as are those dropped.
+  /// Releases a collection. Freeing a huge one is slow, so that is left to the caller of
+  /// take_discarded().
   void discard(Shared collection);
   std::vector<Shared> take_discarded() { return std::exchange(discarded_, {}); }
-  /// Whether that or keep_within() has something to do.
+  /// Returns true if take_discarded() or keep_within() may have work to do.
   bool needs_care() const { return may_have_grown_ || !discarded_.empty(); }
 
  private:
@@ -69,9 +72,10 @@ class LargeKeys {
   void erase(const KeyRef& key);
   Keys::iterator erase(Keys::iterator key);
 
-  Keys keys_;                                            // the one used last in front
-  std::unordered_map<uint64_t, Keys::iterator> places_;  // by hash
-  std::unordered_map<uint64_t, Outline> outlines_;       // the same
+  Keys keys_;  // The cached collections, most recently used first.
+  std::unordered_map<uint64_t, Keys::iterator> places_;  // An index into `keys_` by key hash.
+  /// The summaries of evicted collections, by key hash.
+  std::unordered_map<uint64_t, Outline> outlines_;
   std::vector<Shared> discarded_;
   bool has_had_any_ = false;
   bool may_have_grown_ = false;

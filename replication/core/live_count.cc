@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-/// All elements of a collection are one version of it.
+/// Returns the number of versions of a key. All elements of a collection count as one version.
 [[gnu::noinline]] size_t versions_of(const State& state) {
   if (!has_elements(state)) [[likely]] {
     return state.siblings.size();
@@ -24,7 +24,7 @@ namespace {
   return strings + (any_elements ? 1 : 0);
 }
 
-/// 0: never.
+/// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
 [[gnu::noinline]] uint64_t last_death_ms(const State& state) {
   const Lifetimes lifetimes(state);
   uint64_t last_ms = 0;
@@ -59,7 +59,7 @@ LiveMark live_mark_of_written(const State& state) {
 
 namespace {
 
-// 0, 1, 2, 3-4, 5-8, 9-16, 17 and more.
+// Returns the histogram bucket for `size`. The buckets are 0, 1, 2, 3-4, 5-8, 9-16, and 17 or more.
 size_t histogram_place(size_t size) {
   constexpr size_t kLast = std::tuple_size_v<LiveCount::SiblingHistogram> - 1;
   return size == 0 ? 0 : std::min<size_t>(1 + std::bit_width(size - 1), kLast);
@@ -70,7 +70,7 @@ size_t histogram_place(size_t size) {
 void LiveCount::change(const LiveMark& before, const LiveMark& after, uint64_t now_ms) {
   if (before.written == after.written && before.siblings == after.siblings &&
       before.clock == after.clock && before.dies_at_ms == after.dies_at_ms) {
-    return;  // one value in place of another
+    return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
   written_ += (after.written ? 1 : 0) - (before.written ? 1 : 0);
@@ -97,7 +97,7 @@ void LiveCount::change(const LiveMark& before, const LiveMark& after, uint64_t n
 [[gnu::noinline]] void LiveCount::add_dying(uint64_t dies_at_ms, int64_t by) {
   const uint64_t tick = tick_of(dies_at_ms);
   if (tick <= passed_tick_) {
-    return;  // taken off already, or dead on arrival
+    return;  // The key has already expired, so it is not in the count.
   }
   live_ += by;
   expiring_ += by;
@@ -177,7 +177,7 @@ void LiveCount::restore(const CountFigures& figures) {
 }
 
 void LiveCount::expire(uint64_t now_ms) {
-  // The clock may jump back: what was taken off stays off, so counts never go wrong twice.
+  // If the clock jumps back, keys stay counted as expired, so that none is subtracted twice.
   passed_tick_ = std::max(passed_tick_, now_ms / kTickMs);
   while (!dying_.empty() && dying_.begin()->first <= passed_tick_) {
     const auto [tick, keys] = *dying_.begin();

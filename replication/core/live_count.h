@@ -11,56 +11,62 @@
 
 namespace kindred {
 
-/// How a key counts: whether it has a version, when its last version dies, how many it has; and
-/// what the copy's tree knows of it.
+/// The properties of a key's state that are needed to maintain the key counts and the Merkle tree.
 struct LiveMark {
-  /// So many actors' writes may stand beside each other; more elements than that share some.
+  /// The most actors that a key's siblings are assumed to have, however many elements there are.
   static constexpr size_t kActorsMax = 16;
 
   bool live = false;
-  uint64_t dies_at_ms = 0;  // 0: never
-  bool written = false;     // live or a tombstone
-  size_t siblings = 0;      // expired ones too, as long as they are kept
-  bool is_crowded = false;  // its context knows many actors beside those of its siblings
-  size_t clock = 0;         // entries and single dots of its context
-  Digest digest = 0;        // tree_digest()
+  /// The time at which the last sibling expires, or 0 if the key never expires.
+  uint64_t dies_at_ms = 0;
+  bool written = false;  // True for both live keys and tombstones.
+  /// The number of stored versions, including expired ones. A collection counts as one.
+  size_t siblings = 0;
+  /// True if the causal context has so many obsolete actors that it should be pruned.
+  bool is_crowded = false;
+  /// The number of version vector entries and individual dots in the causal context.
+  size_t clock = 0;
+  Digest digest = 0;  // The result of tree_digest() for the state.
 };
 [[nodiscard]] LiveMark live_mark_of_written(const State& state);
 [[nodiscard]] inline LiveMark live_mark(const State& state) {
   return state.never_written() ? LiveMark{} : live_mark_of_written(state);
 }
-/// See LiveMark.
+/// Returns true if a causal context with `clock` entries is large enough to be worth pruning.
 constexpr bool is_crowded(size_t clock, size_t siblings) {
-  // The owners' entries, and some to spare, so that not every restart is worth a round.
+  // Allow one entry for each replica and a few more, so that a single restart does not trigger
+  // pruning.
   constexpr size_t kUsualEntries = 6;
   return clock > std::min(siblings, LiveMark::kActorsMax) + kUsualEntries;
 }
 
-/// Live keys of one copy, expired ones taken off as time passes without touching them: expiry times
-/// are counted in ticks of kTickMs, rounded up.
+/// Counts the live keys of one database in one replica. Expiry times are grouped into ticks of
+/// kTickMs, rounded up, so expired keys are subtracted without being read.
 class LiveCount {
  public:
   static constexpr uint64_t kTickMs = 64;
-  /// Keys by siblings: tombstones, 1, 2, 3-4, 5-8, 9-16, 17 and more.
+  /// Key counts by number of siblings. The buckets are 0 (tombstones), 1, 2, 3-4, 5-8, 9-16, and 17
+  /// or more.
   using SiblingHistogram = std::array<uint64_t, 7>;
 
   void change(const LiveMark& before, const LiveMark& after, uint64_t now_ms);
   uint64_t live(uint64_t now_ms);
-  /// Live keys that have an expiry time.
+  /// Returns the number of live keys that have a TTL.
   uint64_t expiring(uint64_t now_ms);
-  /// The time that these have left, added up.
+  /// Returns the sum of the remaining TTLs of all live keys.
   uint64_t time_left_ms(uint64_t now_ms);
-  /// Keys whose time ran out while they were counted. Never falls.
+  /// Returns the cumulative number of keys that have expired.
   uint64_t expired(uint64_t now_ms);
   const SiblingHistogram& by_siblings() const { return by_siblings_; }
-  /// Keys without a version, and those whose versions have all expired.
+  /// Returns the number of tombstones and expired keys that are still stored.
   uint64_t dead(uint64_t now_ms);
-  /// Keys whose contexts should be pruned.
+  /// Returns the number of keys whose causal contexts should be pruned.
   uint64_t crowded() const { return static_cast<uint64_t>(std::max<int64_t>(crowded_, 0)); }
-  /// The same by the size of their clocks, tombstones among them; the first is always none.
+  /// Returns a histogram of keys, including tombstones, by the size of their causal context. The
+  /// first bucket is always 0.
   const SiblingHistogram& by_clock() const { return by_clock_; }
   void reset();
-  /// All that it knows, and what another one knew.
+  /// These functions export and restore the counters across a clean restart.
   CountFigures figures() const;
   void restore(const CountFigures& figures);
 
@@ -76,16 +82,17 @@ class LiveCount {
   int64_t crowded_ = 0;
   int64_t expiring_ = 0;
   uint64_t expired_ = 0;
-  uint64_t dying_sum_ = 0;             // of the ticks of all keys in dying_, modulo 2^64
-  uint64_t passed_tick_ = 0;           // all ticks up to this one are taken off
-  std::map<uint64_t, int64_t> dying_;  // tick -> keys that die then
+  uint64_t dying_sum_ = 0;  // The sum of the expiry ticks of all keys in `dying_`, modulo 2^64.
+  uint64_t passed_tick_ = 0;  // Keys that expire up to this tick have already been subtracted.
+  std::map<uint64_t, int64_t> dying_;  // The number of keys that expire in each future tick.
 };
 
-/// A copy's LiveCount for each database. The figures are sums over all of them.
+/// Holds a replica's LiveCount for each database. The accessors return sums over all databases.
 class CopyCount {
  public:
   LiveCount& of(DatabaseId database) { return database == 0 ? first_ : others_[database]; }
-  /// Calls visit(DatabaseId, LiveCount&) for those that have counted anything.
+  /// Calls visit(DatabaseId, LiveCount&) for database 0 and for each other database that has been
+  /// used.
   template <typename Visit>
   void for_each(Visit visit) {
     visit(DatabaseId{0}, first_);

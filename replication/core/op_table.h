@@ -7,9 +7,9 @@
 
 namespace kindred {
 
-/// Which part of a shard an id belongs to.
+/// Identifies the component of a shard that issued an id, so that replies can be dispatched to it.
 enum class IdKind : uint8_t {
-  kReap = 0,  // never the id 0: they count up from 1
+  kReap = 0,  // These ids count up from 1, so none of them is 0.
   kCoordinated = 1,
   kReplica = 2,
   kFill = 3,
@@ -34,9 +34,9 @@ enum class IdKind : uint8_t {
   kCatchUp = 22,
 };
 
-/// Ids are, from the top: a bit that is 0, the highest bit of the kind, 6 bits of shard, the other
-/// 4 of the kind, 28 bits of generation, 24 bits of index. A renewed or freed entry gets another
-/// generation, so answers to what is over name nothing.
+/// The layout of an id, from the most significant bit: a zero bit, the top bit of the kind, 6 bits
+/// of shard, the other 4 bits of the kind, 28 bits of generation and 24 bits of index. Renewing or
+/// freeing an entry changes its generation, so late replies match no entry.
 struct TableId {
   static constexpr unsigned kIndexBits = 24;
   static constexpr unsigned kGenerationBits = 28;
@@ -48,25 +48,25 @@ struct TableId {
   static uint8_t shard_of(uint64_t id) { return static_cast<uint8_t>((id >> 56) & 0x3f); }
 };
 
-/// The first of ids that count up, as parts of a shard without a table make them.
+/// Returns the lowest id for a shard and kind. Components without an OpTable count up from it.
 constexpr uint64_t first_id(uint8_t shard, IdKind kind) {
   const auto number = static_cast<uint64_t>(kind);
   return ((number & 0x10) << 58) | (uint64_t{shard} << 56) |
          ((number & 0xf) << TableId::kCounterBits);
 }
-/// The id of that kind with the number `counter`, of which the lowest bits count.
+/// Builds an id from a shard, a kind and the low 52 bits of `counter`.
 constexpr uint64_t counted_id(uint8_t shard, IdKind kind, uint64_t counter) {
   return first_id(shard, kind) | (counter & ((uint64_t{1} << TableId::kCounterBits) - 1));
 }
 
-/// Entries with stable addresses, found by id in constant time and reused without being destroyed:
-/// T::reset() is called on reuse, so buffers keep their capacity; where there is a T::let_go(), it
-/// is called when the entry is freed, for what is too large to be kept till then.
+/// A pool of entries with stable addresses and constant-time lookup by id. Entries are reused
+/// without being destroyed, so their buffers keep their capacity. T::reset() is called on reuse.
+/// The optional T::let_go() is called when an entry is freed, to release large buffers.
 template <typename T>
 class OpTable {
  public:
-  /// Generations begin at a number made of `seed`, which differs from run to run: a late answer to
-  /// a request of an earlier run must not pass for one to this run's.
+  /// `seed` sets the first generation. It must differ between process starts, so that a late reply
+  /// from before a restart cannot match a new request.
   OpTable(uint8_t shard, IdKind kind, uint64_t seed)
       : prefix_(first_id(shard, kind)),
         first_generation_(static_cast<uint32_t>(seed) & kGenerationMask) {}
@@ -83,7 +83,7 @@ class OpTable {
     return entry.value;
   }
 
-  /// Null where the id is over.
+  /// Returns the entry with this id, or null if it has been freed or renewed.
   T* find(uint64_t id) {
     const uint32_t index = static_cast<uint32_t>(id) & ((1U << TableId::kIndexBits) - 1);
     if (index >= entries_.size()) {
@@ -93,7 +93,7 @@ class OpTable {
     return entry.used && entry.id == id ? &entry.value : nullptr;
   }
 
-  /// Gives the entry a new id; what was asked under the old one is over.
+  /// Gives the entry a new id and invalidates the old one.
   void renew(T& value) {
     const uint32_t index = static_cast<uint32_t>(value.id) & ((1U << TableId::kIndexBits) - 1);
     Entry& entry = *entries_[index];
@@ -115,7 +115,7 @@ class OpTable {
 
   size_t size() const { return size_; }
 
-  /// Whether `holds(value)` is true of any entry in use (rare too).
+  /// Returns true if the predicate holds for any entry in use. This scans the entire table.
   template <typename Predicate>
   bool any_of(Predicate holds) const {
     for (const auto& entry : entries_) {
@@ -126,7 +126,8 @@ class OpTable {
     return false;
   }
 
-  /// Ids of all entries in use (for rare walks: a peer went down).
+  /// Returns the ids of all entries in use. This scans the entire table, so it is meant for rare
+  /// events such as a peer failure.
   std::vector<uint64_t> ids() const {
     std::vector<uint64_t> result;
     result.reserve(size_);
@@ -144,13 +145,13 @@ class OpTable {
   static constexpr uint64_t kGenerations = kGenerationMask * kOneGeneration;
 
   struct Entry {
-    uint64_t id = 0;  // that it has, or will have next
+    uint64_t id = 0;  // The entry's current id or, if the entry is free, its next id.
     Entry* next_free = nullptr;
     bool used = false;
     T value;
   };
 
-  /// No generation is 0.
+  /// Advances the entry's generation, skipping 0 when it wraps around.
   static void bump(Entry& entry) {
     const bool is_last = (entry.id & kGenerations) == kGenerations;
     entry.id = (is_last ? entry.id & ~kGenerations : entry.id) + kOneGeneration;
@@ -165,7 +166,8 @@ class OpTable {
 
   const uint64_t prefix_;
   const uint32_t first_generation_;
-  std::vector<std::unique_ptr<Entry>> entries_;  // pointers: a look costs less than in a deque
+  /// Lookups in a vector of pointers are faster than in a deque.
+  std::vector<std::unique_ptr<Entry>> entries_;
   Entry* first_free_ = nullptr;
   size_t size_ = 0;
 };

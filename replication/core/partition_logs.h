@@ -15,8 +15,8 @@ inline ActorId log_actor_of(ActorId replica_actor) {
   return KINDRED_BUG(leader_shares_actor) ? replica_actor : ~replica_actor;
 }
 
-/// What the Dynamo side of a shard needs to know about the partitions' logs
-/// (docs/design/leader.md). All calls are made within a step, on the shard's thread.
+/// The interface through which quorum reads, plain writes and repairs consult the partitions'
+/// replicated logs (docs/design/leader.md). All calls are made on the shard's thread.
 class PartitionLogs {
  public:
   /// Entries that may have been acknowledged to a client but are not in this replica's store yet.
@@ -24,8 +24,9 @@ class PartitionLogs {
     uint16_t partition = 0;
     LogIndex through = 0;
 
-    bool is_prepared = false;  // a prepared transaction may have committed in other partitions
-    uint64_t key_hash = 0;     // of the key that is read; 0 for all keys
+    /// True if a prepared transaction may already have committed in other partitions.
+    bool is_prepared = false;
+    uint64_t key_hash = 0;  // The hash of the key being read, or 0 for all keys.
 
     explicit operator bool() const { return through != 0 || is_prepared; }
     Pending ignoring_prepared_if(bool ignores) const {
@@ -40,7 +41,7 @@ class PartitionLogs {
 
   virtual Pending pending(const KeyRef& key) const = 0;
   virtual Pending pending(uint16_t partition) const = 0;
-  /// Calls `then` in a later step, when the entries are applied or discarded.
+  /// Calls `then` asynchronously, once the entries have been applied or discarded.
   virtual void wait(const Pending& entries, Then then) = 0;
 
   /// While the engine takes no writes, committed effects are stranded in the log and wait() does

@@ -1,4 +1,5 @@
-// What a shard's copies know of their reap rounds, and how it is stored (docs/design/reaping.md).
+// Tracks and persists each replica's progress in reap rounds, which remove tombstones
+// (docs/design/reaping.md).
 
 #include <algorithm>
 #include <utility>
@@ -10,15 +11,18 @@ namespace kindred {
 
 namespace {
 
-// The marks of a slot's partitions, layer by layer, are kept as one state whose context has a stamp
-// for each of their numbers: so a layer's is as safe as that of the keys it was split off.
+// The marks of all partitions that cover the same hash slots are stored as one State. Each number
+// is a version vector entry under one of the following pseudo-actors. A newly split partition's
+// mark is therefore as durable as its parent's.
 constexpr ActorId kMarkOfRound = 1;
 constexpr ActorId kMarkOfClean = 2;
 constexpr ActorId kMarkOfBar = 3;
 constexpr ActorId kMarkOfBegins = 4;
-constexpr ActorId kIsMarked = 5;  // of layers behind the first: else it has that of those around it
-constexpr ActorId kMarkIsUnsynced = 6;  // nothing was, when the marks were stored; of all layers
-constexpr ActorId kLacksRecords = 7;    // Copy::lacks_records
+// Present if a layer after the first has its own mark. Otherwise it inherits its parent's.
+constexpr ActorId kIsMarked = 5;
+// Present if writes were not durable when the marks were stored. It applies to all layers.
+constexpr ActorId kMarkIsUnsynced = 6;
+constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
 constexpr ActorId kPerLayer = 8;
 // Stored marks may have further entries, which earlier versions wrote. They are ignored.
 
@@ -64,18 +68,20 @@ bool has_mark(const State& state, uint32_t layer) {
   }
   if (copy.state == CopyState::kArriving && !copy.knows_round &&
       !KINDRED_BUG(arriving_copy_falls_behind)) {
-    return;  // it takes nothing in before an owner has told where it begins
+    return;  // A new replica accepts no data until a peer has reported the current reap round.
   }
   if (agreed > copy.mark.clean && !KINDRED_BUG(behind_copy_kept)) {
     return fall_behind(partition, agreed);
   }
   copy.mark.round = agreed;
   if (save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
-    ++metrics.storage_failures;  // a start would find it at the round before, and clean for this
+    // This is safe: after a restart, the replica can adopt this round again.
+    ++metrics.storage_failures;
   }
 }
 
-/// What the copy holds may have been deleted by all since: it leaves, and the copy is filled anew.
+/// Empties and bootstraps a replica that missed a reap round. It may hold deleted keys whose
+/// tombstones the other replicas have already removed.
 void ShardCore::fall_behind(uint16_t partition, Round agreed) {
   Copy& copy = copies.at(partition);
   copy.empties_to = agreed;
@@ -90,8 +96,8 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
   }
 }
 
-// The node record says that copies are filling, too. But it is written later than the engine, and a
-// crash may come between the two. All layers share one stored mark, so all that fill are noted.
+// The node's metadata also records that replicas are bootstrapping, but a crash may come before it
+// is written. All layers share one stored mark, so every bootstrapping layer is flagged.
 [[gnu::noinline]] bool ShardCore::store_loss(uint16_t partition) {
   bool any_fills = false;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
@@ -136,9 +142,9 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
 }
 
 void ShardCore::restore_mark(uint16_t partition, const State& state) {
-  // Whatever durability is configured now.
+  // The durability at the time of writing matters here, not the current setting.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
-  uint32_t told_by[kLayersMax];  // by layer: the layer whose mark holds for it
+  uint32_t told_by[kLayersMax];  // For each layer, the layer whose stored mark applies to it.
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
     told_by[layer] = has_mark(state, layer) ? layer : told_by[partitions_.around(layer)];
     const uint16_t layered = partitions_.in_layer(partition, layer);
@@ -146,7 +152,8 @@ void ShardCore::restore_mark(uint16_t partition, const State& state) {
     if (state.context.stamp_of(told_by[layer] * kPerLayer + kLacksRecords) != 0 &&
         copy.state != CopyState::kNone) {
       lose_writes(layered);
-      copy.lacks_records = copy.state != CopyState::kWhole;  // a lone copy stays whole
+      // A partition's only replica stays fully bootstrapped, because it has no peer to copy from.
+      copy.lacks_records = copy.state != CopyState::kWhole;
     }
     take_mark(layered, read_mark(state, told_by[layer]), is_unsynced);
   }
@@ -156,11 +163,13 @@ void ShardCore::take_mark(uint16_t partition, const RoundMark& mark, bool is_uns
   Copy& copy = copies.at(partition);
   copy.mark = mark;
   if (is_unsynced && copy.state == CopyState::kFilling) {
-    // Nothing says that the engine kept a tombstone that was written before the mark.
+    // Without syncing, the storage engine may have lost tombstones that were written before the
+    // mark.
     copy.mark.round = 0;
     copy.mark.clean = 0;
   } else if (copy.state == CopyState::kFilling) {
-    copy.mark.clean = copy.mark.round;  // what it voted for may be among what it lost
+    // The replica may have lost tombstones that it voted to reap.
+    copy.mark.clean = copy.mark.round;
   }
   copy.saved_mark = copy.mark;
   copy.knows_round = true;
@@ -172,14 +181,16 @@ void ShardCore::vouch_no_more(uint16_t partition) {
   }
 }
 
-/// A tombstone that was voted for may be gone from here, and what it covers come in once more.
+/// Withdraws the replica's vote for an uncommitted reap round. It may have lost a tombstone that it
+/// voted for, so the deleted data could return.
 [[gnu::noinline]] void ShardCore::vouch_for_agreed_alone(uint16_t partition) {
   Copy& copy = copies.at(partition);
   const bool was_saved = copy.saved_mark.clean != copy.saved_mark.round;
   copy.mark.clean = copy.mark.round;
   copy.saved_mark.clean = copy.saved_mark.round;
   if (was_saved && put_mark(partition, 0) == StoreStatus::kFailed) {
-    ++metrics.storage_failures;  // a copy that fills is clean for no more at a start
+    // This is safe: a bootstrapping replica also withdraws its vote at startup.
+    ++metrics.storage_failures;
   }
 }
 
@@ -195,7 +206,8 @@ void ShardCore::forget_mark(uint16_t partition) {
   copy.saved_mark.round = 0;
   copy.saved_mark.clean = 0;
   if (put_mark(partition, 0) == StoreStatus::kFailed) {
-    ++metrics.storage_failures;  // the next copy would be emptied once more than it needs
+    // At worst, a future replica of this partition is emptied unnecessarily.
+    ++metrics.storage_failures;
   }
 }
 

@@ -11,8 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// Where a document's generation stands in a Epoch: above every epoch, and out of the way in the
-/// first generation, so that epochs stay short on the wire.
+/// The bit position of the cluster configuration's generation within an Epoch. The first generation
+/// is encoded as 0, which keeps epochs short on the wire.
 constexpr unsigned kGenerationShift = 48;
 
 [[gnu::noinline]] LoadStatus load_full_state(const Collection& held, State* state) {
@@ -48,7 +48,7 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
   const Member* own = cluster_->find_member(self);
   is_leaving_ = own != nullptr && own->is_leaving;
   for (const Member& member : cluster_->members) {
-    // Who was just taken in is up until membership, which expects the same, says otherwise.
+    // A node that has just joined counts as up until the failure detector reports otherwise.
     const bool is_new = before != nullptr && before->find_member(member.id) == nullptr &&
                         !KINDRED_BUG(newcomer_is_down);
     bool& up = peers_[member.id];
@@ -103,7 +103,7 @@ void ShardCore::refresh_tree_level() {
   for (uint32_t partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
     held += cluster_->holds(partition, self) ? 1 : 0;
   }
-  // Each shard may be building one more.
+  // Leave memory for one extra tree per shard, which a rebuild needs.
   const uint8_t level = MerkleTree::level_max_for(held + config.shard_count, config.tree_bytes_max);
   has_unfit_tree = has_unfit_tree || level != tree_level_max_;
   tree_level_max_ = level;
@@ -268,7 +268,8 @@ StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Dur
   if (status == StoreStatus::kFailed) {
     ++metrics.storage_failures;
     copies.at(key.partition).actor = ports.random();
-    large_keys.drop(key);  // loads show what was there before
+    // Drop the modified collection, because storage still has the previous state.
+    large_keys.drop(key);
     return status;
   }
   const LiveMark after = live_mark(collection);
@@ -290,7 +291,8 @@ StoreStatus ShardCore::commit_change(const KeyRef& key, Collection& collection, 
 StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collection,
                                          Collection after, Durability durability, StoreToken token,
                                          Now now) {
-  // As a change it would be one batch of the engine, and be made on this thread.
+  // Store the entire collection if the delta is very large. A delta would be built on this thread
+  // and written as a single storage batch.
   std::optional<Collection::Joined> joined =
       difference(collection, after, std::max(kHugeElements, after.size() / 16));
   if (!joined) {
@@ -305,20 +307,21 @@ StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collecti
 template <typename Store>
 StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
                                  size_t bytes, StoreToken token, Now now, Store store) {
-  // A request that waited may have a key that is of another partition by now.
+  // The key's partition may have changed while the request waited.
   KeyRef key = has_layers() ? placed(asked) : asked;
   if (KINDRED_BUG(layer_counted_with_the_first)) {
     key.partition = static_cast<uint16_t>(partitions_.first_layer(key.partition));
   }
   if (!takes_writes() || (bytes >= kLargeValueBytes && !large.has_room_for(bytes))) {
-    return StoreStatus::kFailed;  // the engine was not touched: the actor remembers all
+    return StoreStatus::kFailed;  // Nothing was written or lost, so the replica keeps its actor.
   }
   key_changes.note(key.hash);
   large_keys.drop(key);
   const StoreStatus status = store(key);
   if (status == StoreStatus::kFailed) {
     ++metrics.storage_failures;
-    copies.at(key.partition).actor = ports.random();  // loads show what was there before
+    // The write is lost, so the replica needs a new actor.
+    copies.at(key.partition).actor = ports.random();
     return status;
   }
   note_change(key, before, after, token, now);
@@ -379,7 +382,7 @@ StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, 
   State shown;
   if (hint_reader.is_reading(hint)) {
     shown = after;
-    shown.own();  // store() may free what `after` borrows
+    shown.own();  // store() may free the bytes that `after` borrows.
   }
   const StoreStatus status = record.empty() ? ports.store_state(hint, after, durability, token)
                                             : ports.store(hint, record, durability, token);
@@ -442,7 +445,7 @@ void ShardCore::end_actor(uint16_t partition) {
        p += partitions_.slot_partitions()) {
     Copy& copy = copies.at(static_cast<uint16_t>(p));
     copy.actor = ports.random();
-    // A store failed or a record went: what loads show now is not known in all cases.
+    // After a failed write or a lost record, the Merkle tree may no longer match storage.
     copy.tree.doubt();
   }
   has_unfit_tree = true;
@@ -495,7 +498,8 @@ uint64_t ShardCore::document_version() const {
   } else if (!KINDRED_BUG(lost_record_keeps_the_actor)) {
     lose_writes(key.partition);
   }
-  // Where the loss can't be stored the record stays, and is found damaged again.
+  // If the loss cannot be persisted, leave the corrupt record in place so that it is detected
+  // again.
   if (KINDRED_BUG(quarantine_not_stored) || store_loss(key.partition)) {
     ports.quarantine(key);
   }

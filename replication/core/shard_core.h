@@ -39,96 +39,123 @@
 
 namespace kindred {
 
-/// How long a replica that goes by another epoch than this node is given to learn of the newer one,
-/// or this node.
+/// The delay before retrying after an epoch mismatch. It gives the outdated node time to fetch the
+/// new cluster configuration.
 inline constexpr uint64_t kEpochRetryUs = 10'000;
 
 struct ShardConfig {
-  uint8_t shard_index = 0;  // in the top byte of every MessageId and StoreToken it makes
-  uint8_t shard_count = 1;  // partition p belongs to shard p % shard_count
-  uint64_t id_seed = 0;     // differs from run to run, for MessageIds; read once
+  /// The shard's number, which is encoded in the top byte of its message ids and storage tokens.
+  uint8_t shard_index = 0;
+  uint8_t shard_count = 1;  // The number of shards. Partition p belongs to shard p % shard_count.
+  /// The seed for message ids. It differs for each process start and is read only once.
+  uint64_t id_seed = 0;
   QuorumDefaults quorum;
-  Durability durability = Durability::kSynced;  // of every write; what the engine can do at most
+  /// The default durability of writes. It must not exceed what the storage engine supports.
+  Durability durability = Durability::kSynced;
   bool engine_can_sync = true;
   uint32_t request_timeout_ms = 1000;
   uint32_t siblings_max = 100;
   uint64_t value_bytes_max = 512ULL << 20;
-  uint32_t operations_max = 100'000;              // in flight; more are answered kOverloaded
-  uint64_t hint_bytes_max = 1ULL << 30;           // of all hints; more are refused
-  uint64_t hint_bytes_per_s = 16ULL << 20;        // delivered, by all shards together
-  uint64_t background_bytes_per_s = 64ULL << 20;  // of all background work of all shards together
-  uint64_t background_p99_target_us = 0;          // see BudgetLimits
-  uint64_t hint_ttl_ms = 10'800'000;              // older ones need not wait for their target
-  uint64_t tombstone_grace_ms = 86'400'000;       // younger ones are not worth a round yet
-  size_t tree_bytes_max = 64U << 20;              // of the Merkle trees of all shards together
-  uint32_t clock_error_ms = 10;  // the most that a node's cluster clock is off where all agree
-  /// From so many elements on a collection is held in memory, and changes of it are sent and
-  /// stored.
+  /// The limit on requests in progress. Further requests fail with kOverloaded.
+  uint32_t operations_max = 100'000;
+  /// The limit on the total size of the shard's hints. Further hints are refused.
+  uint64_t hint_bytes_max = 1ULL << 30;
+  /// The rate limit for hint delivery, shared by all shards.
+  uint64_t hint_bytes_per_s = 16ULL << 20;
+  /// The rate limit for all background work, shared by all shards.
+  uint64_t background_bytes_per_s = 64ULL << 20;
+  /// The client latency above which background work slows down (see BudgetLimits).
+  uint64_t background_p99_target_us = 0;
+  /// The age after which a hint may be dropped without reaching its target.
+  uint64_t hint_ttl_ms = 10'800'000;
+  uint64_t tombstone_grace_ms = 86'400'000;  // The minimum age of a tombstone before it is reaped.
+  size_t tree_bytes_max = 64U << 20;  // The memory limit for Merkle trees, shared by all shards.
+  /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
+  uint32_t clock_error_ms = 10;
+  /// A collection with at least this many elements is cached in memory, and is replicated and
+  /// stored as deltas.
   size_t large_elements_min = kManyElements;
-  size_t large_bytes_max = size_t{256} << 20;  // of those in memory
-  size_t huge_bytes_max = size_t{1} << 30;     // the same of huge ones, which are counted apart
+  size_t large_bytes_max = size_t{256} << 20;  // The memory limit for cached large collections.
+  /// The separate memory limit for cached huge collections (kHugeElements).
+  size_t huge_bytes_max = size_t{1} << 30;
   DifferenceLimits difference_limits;
-  /// From so many elements on the hints of an owner that is alone are changes, not full states.
+  /// If only one replica of a collection with at least this many elements is reachable, its hints
+  /// are deltas instead of full states.
   size_t hinted_changes_min = 4096;
-  size_t expiry_bytes_max = size_t{64} << 20;  // of the ExpiryIndex; read once
+  /// The memory limit of the ExpiryIndex. It is read only at startup.
+  size_t expiry_bytes_max = size_t{64} << 20;
 };
 
-/// Counters of one shard; sums over shards make INFO's sections.
+/// The counters of one shard. INFO reports their sums over all shards.
 struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
   uint64_t passed_on_requests = 0;
-  uint64_t led_partitions = 0;       // a gauge
-  uint64_t leader_elections = 0;     // won by this node
-  uint64_t leader_requests = 0;      // executed here as leader
-  uint64_t leader_entries = 0;       // committed here as leader
-  uint64_t leader_retries = 0;       // requests sent again after a leader change or a lost message
-  uint64_t leaderless_requests = 0;  // requests that proceeded without a leader
-  uint64_t cross_partition_commits = 0;  // coordinated here, including those that only read
-  uint64_t transaction_restarts = 0;     // after a conflict or a participant's failover
-  uint64_t prepared_transactions = 0;    // a gauge; counted once in each partition led here
-  uint64_t in_doubt_transactions = 0;  // a gauge; those of them that cannot reach their coordinator
-  uint64_t catch_ups = 0;       // with another copy of a large collection, that came to their end
-  uint64_t catch_up_bytes = 0;  // both ways
+  uint64_t led_partitions = 0;  // The number of partitions that this shard currently leads.
+  uint64_t leader_elections = 0;  // Leader elections won by this node.
+  uint64_t leader_requests = 0;  // Requests that this shard executed as leader.
+  uint64_t leader_entries = 0;  // Log entries that this shard committed as leader.
+  uint64_t leader_retries = 0;  // Requests resent after a leader change or a lost message.
+  uint64_t leaderless_requests = 0;  // Requests that proceeded without a leader.
+  /// Cross-partition transactions committed by this coordinator, including read-only ones.
+  uint64_t cross_partition_commits = 0;
+  /// Transactions restarted after a conflict or a participant's failover.
+  uint64_t transaction_restarts = 0;
+  /// The transactions currently prepared, counted once in each partition that this shard leads.
+  uint64_t prepared_transactions = 0;
+  /// The prepared transactions that currently cannot reach their coordinator.
+  uint64_t in_doubt_transactions = 0;
+  uint64_t catch_ups = 0;  // Completed synchronisations of a large collection with another replica.
+  uint64_t catch_up_bytes = 0;  // Bytes sent and received to synchronise large collections.
   uint64_t read_repairs = 0;
-  uint64_t read_repairs_left = 0;  // not sent: just done, or beyond the budget
+  /// Read repairs skipped because they were duplicates or exceeded the bandwidth budget.
+  uint64_t read_repairs_left = 0;
   uint64_t quorum_failures = 0;
   uint64_t restamped_writes = 0;
   uint64_t hedged_reads = 0;
   uint64_t overload_refusals = 0;
-  uint64_t conflicts_seen = 0;    // reads that found more than one sibling
-  uint64_t conflicts_hidden = 0;  // reads that told one value while others lived beside it
-  uint64_t stale_reads = 0;       // reads that found copies that differ
+  uint64_t conflicts_seen = 0;  // Reads that found more than one sibling.
+  /// Reads that returned one value although the key had other live siblings.
+  uint64_t conflicts_hidden = 0;
+  uint64_t stale_reads = 0;  // Reads that found differences between replicas.
   uint64_t quarantined_records = 0;
   uint64_t damaged_records_received = 0;
   uint64_t storage_failures = 0;
   uint64_t filled_copies = 0;
-  uint64_t exchanges = 0;  // anti-entropy's, that came to their end
+  uint64_t exchanges = 0;  // Completed anti-entropy exchanges.
   uint64_t failed_exchanges = 0;
-  uint64_t exchanged_keys = 0;    // compared
-  uint64_t exchange_repairs = 0;  // keys that differed and were brought together
+  uint64_t exchanged_keys = 0;  // Keys compared by anti-entropy.
+  uint64_t exchange_repairs = 0;  // Keys that anti-entropy repaired.
   uint64_t exchanged_bytes = 0;
-  uint64_t last_full_cycle_ms = 0;  // how long the last cycle took in which no exchange failed
+  /// The duration of the last anti-entropy cycle in which no exchange failed.
+  uint64_t last_full_cycle_ms = 0;
   uint64_t departed_copies = 0;
-  uint64_t reap_rounds = 0;         // that this shard's partitions agreed on, as their first owner
-  uint64_t reaped_keys = 0;         // tombstones and expired keys gone from this shard's copies
-  uint64_t pruned_keys = 0;         // contexts that lost actors of the past
-  uint64_t restored_copies = 0;     // taken over as a clean stop left them
-  uint64_t checked_copies = 0;      // of those, compared with their records since
-  uint64_t mended_copies = 0;       // of those, found wrong
-  uint64_t emptied_copies = 0;      // came back with what had been reaped meanwhile
-  uint64_t rounds_disbelieved = 0;  // told of, and too far ahead of the cluster clock
-  uint64_t reap_waiting = 0;   // partitions with something to reap whose round did not come about
-  NodeId reap_held_up_by = 0;  // by whom, for one of them; this node: its copy has to be whole
-  uint64_t hints_refused = 0;  // not kept: no room, or the engine failed
-  uint64_t fallback_coordinated = 0;  // requests run in place of primaries
+  uint64_t reap_rounds = 0;  // Committed reap rounds that this shard coordinated.
+  uint64_t reaped_keys = 0;  // Tombstones and expired keys removed from this shard's replicas.
+  uint64_t pruned_keys = 0;  // Keys from whose causal contexts obsolete actors were removed.
+  /// Replicas whose Merkle trees and key counts were restored after a clean shutdown.
+  uint64_t restored_copies = 0;
+  uint64_t checked_copies = 0;  // Restored replicas that have since been verified against storage.
+  uint64_t mended_copies = 0;  // Restored replicas whose verification found and corrected an error.
+  uint64_t emptied_copies = 0;  // Replicas that were emptied because they missed a reap round.
+  /// Reap rounds ignored because their timestamps were too far in the future.
+  uint64_t rounds_disbelieved = 0;
+  /// Partitions that have tombstones to remove but could not complete a reap round.
+  uint64_t reap_waiting = 0;
+  /// A node that is blocking a reap round. It is this node if the local replica is not fully
+  /// bootstrapped.
+  NodeId reap_held_up_by = 0;
+  /// Hints that were not stored because of the size limit or a storage error.
+  uint64_t hints_refused = 0;
+  /// Requests that this node coordinated as a fallback for unreachable replicas.
+  uint64_t fallback_coordinated = 0;
 };
 
-/// What the parts of a shard share: the cluster as it stands, the copies, the clock, and storing a
-/// key's state with its bookkeeping. Decides nothing by itself.
+/// The state that a shard's components share: the cluster configuration, the local replicas and the
+/// clock. It also stores keys and keeps the counts and Merkle trees up to date.
 class ShardCore {
  public:
-  /// `large_ports` null: the driver copies.
+  /// If `large_ports` is null, large records are copied like any others.
   ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts& shard_ports,
             LargeRecordPorts* large_ports)
       : config(shard_config),
@@ -143,80 +170,95 @@ class ShardCore {
   ShardPorts& ports;
   LargeRecordPorts& large;
   HybridClock clock;
-  uint64_t now_ms = 0;  // cluster time of the step under way
+  uint64_t now_ms = 0;  // The cluster time of the event being processed.
   Copies copies;
   BackgroundBudget budget;
   HintBook hints;
   HintReader hint_reader;
   ShardMetrics metrics;
   bool draining = false;
-  bool yields = false;                             // coordinates only what nobody else can
-  uint32_t measured_clock_error_ms = 0;            // ClusterClock::error_ms()
-  bool knows_time = true;                          // else it coordinates nothing
-  StorageTrouble storage = StorageTrouble::kNone;  // why nothing can be kept, if so
-  bool has_new_filling = false;                    // a copy became filling since Fill last looked
-  bool has_unfit_tree = true;                      // a copy's tree may have to be built anew
-  bool has_to_empty = false;                       // a copy is to be emptied
+  /// If true, this node coordinates only requests that no other replica can take.
+  bool yields = false;
+  uint32_t measured_clock_error_ms = 0;  // The latest value of ClusterClock::error_ms().
+  /// False until the cluster clock is synchronised. The node coordinates no requests before then.
+  bool knows_time = true;
+  /// The reason why storage refuses writes, or kNone.
+  StorageTrouble storage = StorageTrouble::kNone;
+  /// True if a replica has started to need a bootstrap since the last check.
+  bool has_new_filling = false;
+  bool has_unfit_tree = true;  // True if a replica's Merkle tree may need a rebuild.
+  bool has_to_empty = false;  // True if a replica missed a reap round and must be emptied.
   KeyChanges key_changes;
   AwaitedKeys awaited;
   WokenTries woken_tries;
   CopyNews news;
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
-  std::vector<uint64_t> long_loads;  // hashes of huge collections that the engine is reading
+  /// The key hashes of the huge collections that the storage engine is loading.
+  std::vector<uint64_t> long_loads;
   SilentPeers silent;
-  PartitionLogs* logs = nullptr;  // set before the first step
+  /// The partitions' replicated logs. The pointer is set before the shard handles any event.
+  PartitionLogs* logs = nullptr;
 
   void set_cluster(std::shared_ptr<const ClusterDocument> document);
   const ClusterDocument& cluster() const { return *cluster_; }
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
-  /// What a node takes at most to read or to change a record. Work on a key may be anybody's, and
-  /// what is waited for lost: so it is a reason to wait for no longer.
+  /// The longest time that a node should need to read or change one record. Progress on a key
+  /// extends a request's deadline only this far, because the progress may belong to another
+  /// request.
   static constexpr uint64_t kKeyWorkUsMax = 60'000'000;
-  /// When what goes by this id last moved (LargeRecordPorts::moved_us()), or the key did, as long
-  /// as that was before `key_until_us`; 0: not lately.
+  /// Returns the time of the latest progress on the message `id` or on the key, or 0 if there was
+  /// none recently. Progress on the key counts only up to `key_until_us`.
   uint64_t moved_us(MessageId id, uint64_t key_hash, uint64_t key_until_us) const {
     return std::max(large.moved_us(id), std::min(large.moved_us(key_hash), key_until_us));
   }
-  /// The same for the page of a range, which may hold any key.
+  /// Like moved_us(), for a range read. Progress on any key counts, because the page may contain
+  /// it.
   uint64_t page_moved_us(MessageId id, uint64_t asked_us) const {
     return moved_us(id, LargeRecordPorts::kAnyKey, asked_us + kKeyWorkUsMax);
   }
-  /// Until when to wait for something that moved then; 0: it did not.
+  /// Returns the deadline one request timeout after the given time of progress, or 0 if that time
+  /// is 0.
   uint64_t patient_after(uint64_t last_moved_us) const {
     return last_moved_us != 0 ? last_moved_us + uint64_t{config.request_timeout_ms} * 1000 : 0;
   }
   uint64_t patient_until_us(MessageId id) const { return patient_after(large.moved_us(id)); }
-  /// Where the key is of another partition than it says: by its name, and this shard's document.
+  /// Returns `key` with its partition recomputed from this shard's cluster configuration.
   KeyRef placed(const KeyRef& key) const;
-  /// Whether any key may be of another partition than its slot alone tells.
+  /// Returns true if some keyspace has its own layer of partitions, so that the hash slot alone
+  /// does not determine a key's partition.
   bool has_layers() const { return partitions_.layers() > 1; }
-  /// This node hands over all that it holds, and then is no member any more.
+  /// Returns true if this node is handing off its data in order to leave the cluster.
   bool is_leaving() const { return is_leaving_; }
-  /// Grows when the cluster or the configuration changes, so when a resolved quorum is outdated.
+  /// Returns a counter that increases whenever a configuration change invalidates cached quorums.
   uint64_t quorum_version() const { return quorum_version_; }
   void set_config(const ShardConfig& fresh);
-  /// What holds for the key; null where no keyspace does. Good until the cluster changes.
+  /// Returns the keyspace whose settings apply to the key, or null. The pointer is valid until the
+  /// cluster configuration changes.
   const Keyspace* keyspace_of(std::string_view key) const {
     return cluster_->keyspaces.empty() ? nullptr : find_keyspace(cluster_->keyspaces, key);
   }
-  /// Configured numbers, or those of the keyspace, which may be null.
+  /// Returns the configured quorum settings with the overrides of `keyspace`, which may be null.
   QuorumDefaults quorum_of(const Keyspace* keyspace) const;
-  /// What must be assumed of writes of keys that are not known: the lowest W of all.
+  /// Returns the quorum settings to assume for an arbitrary key, which use the lowest W of any
+  /// keyspace.
   const QuorumDefaults& quorum_of_any() const { return quorum_of_any_; }
-  /// The preference list that reads go to and that coordinates.
+  /// Returns the preference list: the replicas that serve reads and coordinate requests.
   std::span<const NodeId> owners(uint16_t partition) const {
     return reach_[partition].is_moving ? cluster_->serving_owners(partition)
                                        : cluster_->ring.owners(partition);
   }
-  /// Everyone who holds a copy: owners(), and while the partition moves the other list's too.
+  /// Returns all nodes with a replica of the partition, including both the old and new ones during
+  /// a move.
   std::vector<NodeId> holders(uint16_t partition) const;
-  /// The length of owners().
+  /// Returns the number of replicas in the partition's preference list.
   uint8_t copies_of(uint16_t partition) const { return reach_[partition].copies; }
-  /// The length of the longest list of keys without an N of their own.
+  /// Returns the length of the longest preference list for keys with the default replication
+  /// factor.
   uint8_t usual_copies() const { return usual_copies_; }
-  /// Brings near what each request of the partition looks at. Any number will do.
+  /// Prefetches the partition data that every request reads. An invalid partition number is
+  /// ignored.
   [[gnu::always_inline]] void prefetch(uint16_t partition) const {
     if (partition < reach_.size() && partition < copies.size()) {
       __builtin_prefetch(&reach_[partition]);
@@ -224,18 +266,17 @@ class ShardCore {
       __builtin_prefetch(&copies.at(partition).tree);
     }
   }
-  /// See Epoch.
   Epoch epoch(uint16_t partition) const { return reach_[partition].epoch; }
   bool is_moving(uint16_t partition) const { return reach_[partition].is_moving; }
-  /// Whether it moves, and the old owners are still read.
+  /// Returns true if the partition is moving and its old replicas still serve reads.
   bool reads_old(uint16_t partition) const {
     return is_moving(partition) && cluster_->find_move(partition)->phase == MovePhase::kReadOld;
   }
-  /// Whether this node's copy may coordinate and answer reads.
+  /// Returns true if the local replica may coordinate requests and answer reads.
   bool serves(uint16_t partition) const {
     return copies.at(partition).state == CopyState::kWhole && reach_[partition].is_served_here;
   }
-  /// The deepest level of a copy's tree, so that all trees of the node keep within their memory.
+  /// Returns the maximum Merkle tree depth at which all of the node's trees fit their memory limit.
   uint8_t tree_level_max() const { return tree_level_max_; }
   bool is_mine(uint16_t partition) const {
     return partitions_.first_layer(partition) % config.shard_count == config.shard_index;
@@ -243,27 +284,30 @@ class ShardCore {
 
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
-  /// The most that a node's cluster clock is off now.
+  /// Returns the current upper bound on the error of a node's cluster clock.
   uint32_t clock_error_ms() const {
     return std::max(config.clock_error_ms, measured_clock_error_ms);
   }
-  /// Of owners(), those believed up, this node among them.
+  /// Returns how many replicas in the preference list are believed to be up, including this node.
   uint8_t owners_up(uint16_t partition) const { return reach_[partition].up; }
-  /// Of the list before or after the partition's move; the same where it does not move.
+  /// These functions count the live old and new replicas of a moving partition. Without a move,
+  /// both equal owners_up().
   uint8_t old_owners_up(uint16_t partition) const { return reach_[partition].old_up; }
   uint8_t new_owners_up(uint16_t partition) const { return reach_[partition].new_up; }
-  /// The others of owners() believed up, in the order of the preference list.
+  /// Returns the other replicas that are believed to be up, in preference order.
   std::span<const NodeId> others_up(uint16_t partition) const {
     const Reach& reach = reach_[partition];
     return {reach.others.data(), reach.others.size()};
   }
-  /// The other nodes believed up that writes go to: others_up(), or of both lists.
+  /// Returns the other live nodes that receive writes. During a move, this includes both old and
+  /// new replicas.
   std::span<const NodeId> written_up(uint16_t partition) const {
     const Reach& reach = reach_[partition];
     const auto& nodes = reach.is_moving ? reach.written : reach.others;
     return {nodes.data(), nodes.size()};
   }
-  /// `node`'s word on a key of the partition.
+  /// Builds an acknowledgement from `node`, recording whether it is an old or new replica of the
+  /// partition.
   Ack ack_of(NodeId node, uint16_t partition, Durability durability) const {
     if (is_moving(partition)) [[unlikely]] {
       return ack_while_moving(node, partition, durability);
@@ -273,24 +317,24 @@ class ShardCore {
     ack.durability = durability;
     return ack;
   }
-  /// Members that may stand in for owners of the partition, the first choice first, whether up or
-  /// not (ring_walk). Good until the cluster changes.
+  /// Returns the partition's fallback nodes in preference order, including those that are down. The
+  /// result is valid until the cluster configuration changes.
   std::span<const NodeId> fallbacks(uint16_t partition);
   uint8_t fallbacks_up(uint16_t partition);
 
-  /// ShardPorts::encode(), owned.
+  /// Encodes the state into a Value that owns its bytes.
   [[nodiscard]] Value encode_to_keep(const KeyRef& key, const State& state) {
     return Value::kept(ports.encode(key, state));
   }
-  /// ShardPorts::try_load with what a flush made dead taken away. Loaded, pending or failed: a
-  /// damaged record is put aside, and its load has failed.
+  /// Loads a key without blocking and removes flushed versions. Returns kLoaded, kPending or
+  /// kFailed. A corrupt record is quarantined and reported as kFailed.
   [[nodiscard]] LoadStatus load(const KeyRef& key, State* state);
-  /// The same for one hint, as it is stored.
+  /// Like load(), for a single hint. Flushed versions are not removed.
   [[nodiscard]] LoadStatus load_hint(const KeyRef& hint, State* state) {
     return settle_load(hint, ports.try_load(hint, state));
   }
-  /// What the engine's word on a load of `key` comes to, be it at once or in a later step. A
-  /// damaged record is put aside, and its load has failed.
+  /// Quarantines the record and returns kFailed if `status` is kCorrupt. Otherwise returns `status`
+  /// unchanged.
   [[nodiscard]] LoadStatus settle_load(const KeyRef& key, LoadStatus status) {
     if (status == LoadStatus::kCorrupt) [[unlikely]] {
       quarantine(key);
@@ -298,36 +342,42 @@ class ShardCore {
     }
     return status;
   }
-  /// Whether load() would have the state at once. Changes nothing, whatever it finds.
+  /// Loads the key and returns true if that is possible without blocking. Unlike load(), it never
+  /// quarantines a record.
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
-  /// Keeps a collection in memory that was loaded, where it is large; null where it is not.
+  /// Caches a loaded state if it is a large collection. Returns the cached collection, or null.
   Collection* keep_if_large(const KeyRef& key, const State& state);
-  /// Whether this node, as the first owner, leaves a key to the others while it loads it. They
-  /// don't do the same, so that somebody runs a request where all have to load.
+  /// Returns true if other replicas should serve the key while this node loads it. Only the first
+  /// replica in the preference list defers like this, so a request still runs if all replicas are
+  /// loading.
   bool gives_way(const KeyRef& key) const {
     return !long_loads.empty() && owners(key.partition).front() == self &&
            owners_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;
   }
-  /// Forgets large collections beyond their bounds, and has another thread free huge ones.
+  /// Evicts large collections that exceed the cache limits, and frees huge ones on a background
+  /// thread.
   void trim_large_keys();
-  /// Stores `after` as `hint`, in place of what `before` counts. `record`: its encoding; empty
-  /// where the caller has none. kFailed also where hints have no room left.
+  /// Stores `after` as a hint, replacing the hint that `before` describes. `record` is the encoding
+  /// of `after`, or empty if the caller has none. Returns kFailed on a storage error or if hints
+  /// would exceed their size limit.
   [[nodiscard]] StoreStatus commit_hint(const KeyRef& hint, const HintMark& before,
                                         const State& after, std::string_view record,
                                         Durability durability, StoreToken token);
-  /// Erases the hint; counts why. False where the engine refused.
+  /// Erases a hint and counts the reason. Returns false if the storage engine refuses.
   bool erase_hint(const KeyRef& hint, const HintMark& before, HintEnd why);
-  /// Takes away what the last flush made dead. True if there was something.
+  /// Removes the versions that a flush or key migration has made obsolete. Returns true if the
+  /// state changed.
   bool filter(const KeyRef& key, State& state) const {
     const Stamp dead_up_to = dead_.up_to(key);
     return dead_up_to != 0 && apply_flush(state, dead_up_to);
   }
   const DeadRecords& dead() const { return dead_; }
-  /// Stores `record` (the encoding of the state whose mark is `after`) and counts it.
+  /// Stores `record` and updates the key counts and Merkle tree. `before` and `after` summarise the
+  /// old and new states.
   [[nodiscard]] StoreStatus commit(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                                    std::string_view record, Durability durability, StoreToken token,
                                    Now now);
-  /// The same for a state that has no record yet. Where that is slow to make, another thread does.
+  /// Like commit(), but encodes the state first, on a background thread if it is large.
   [[nodiscard]] StoreStatus commit_state(const KeyRef& key, const LiveMark& before,
                                          const State& after, Durability durability,
                                          StoreToken token, Now now);
@@ -337,98 +387,107 @@ class ShardCore {
                [](const Sibling& sibling) { return sibling.value.size() >= kLargeValueBytes; }) &&
            large.is_slow_to_encode(key, state);
   }
-  /// Joins a change to a large collection of this copy, and stores that. `dot`: the
-  /// write's, all of whose actor's events up to it the copy knows then. The collection may be gone
-  /// afterwards.
+  /// Merges a delta into a large collection and stores the result. The collection's version vector
+  /// is raised to `dot`. The call may invalidate `collection`.
   [[nodiscard]] StoreStatus commit_change(const KeyRef& key, Collection& collection,
                                           const State& change, const Dot& dot,
                                           Durability durability, StoreToken token, Now now);
-  /// The same where `after` takes the collection's place: what differs is stored, or the head
-  /// alone.
+  /// Replaces a large collection with `after`, storing only the differences if there are few
+  /// enough. The call may invalidate `collection`.
   [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, Collection& collection,
                                               Collection after, Durability durability,
                                               StoreToken token, Now now);
-  /// The same in place of whatever the copy holds, with all of `after`, which stays in memory.
+  /// Replaces the key's stored state with the entire collection `after`, and caches it if it is
+  /// huge.
   [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const LiveMark& before, Collection after,
                                         Durability durability, StoreToken token, Now now);
-  /// False while the engine refuses: commit(), commit_hint() and erase_hint() don't ask it then.
+  /// Returns false while the storage engine refuses writes. commit(), commit_hint() and
+  /// erase_hint() then fail immediately.
   bool takes_writes() const { return storage == StorageTrouble::kNone; }
   /// Whether a read of the key needs PartitionLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
     return !takes_writes() && logs->merge_stranded(key, nullptr);
   }
-  /// Why records of so many bytes can't be written; kOk where they can.
+  /// Returns the error that prevents writing a record of this size, or kOk.
   OutcomeCode size_error(size_t bytes) const {
     return bytes < kLargeValueBytes    ? OutcomeCode::kOk
            : bytes > kRecordBytesMax   ? OutcomeCode::kRecordTooLarge
            : large.has_room_for(bytes) ? OutcomeCode::kOk
                                        : OutcomeCode::kNoRoomForRecord;
   }
-  /// What a client is told whose write nobody could keep.
+  /// Returns the error for a client whose write could not be stored.
   OutcomeCode storage_error() const;
-  /// What to say of the copy's states in messages.
+  /// Returns the reap round numbers to send with states from the local replica.
   Rounds rounds(uint16_t partition) const {
     const RoundMark& mark = copies.at(partition).mark;
     return {mark.round, std::max(mark.clean, mark.round)};
   }
-  /// What states must be clean for to be merged with this node's copy, or with its hints.
+  /// Returns the lowest Rounds::clean that an incoming state needs in order to be merged into the
+  /// local replica or hint.
   Round admitted(const KeyRef& key) const {
     const RoundMark& mark = copies.at(key.partition).mark;
     return key.hint_for != 0 ? mark.bar : mark.round;
   }
-  /// `agreed` is a round that somebody knows of. A copy that is clean for it goes by it from now
-  /// on; another one is emptied, to be filled again.
+  /// Handles a committed reap round that a peer reported. The replica adopts the round if it holds
+  /// nothing that the round removed. Otherwise it is emptied and bootstrapped again.
   void see_round(uint16_t partition, Round agreed) {
     if (agreed != copies.at(partition).mark.round) [[unlikely]] {
       see_other_round(partition, agreed);
     }
   }
-  /// Puts the partition's mark into the engine, raised to `mark` in each part. What it says counts
-  /// once that is stored.
+  /// Raises each field of the partition's stored RoundMark to at least its value in `mark`. Callers
+  /// must not rely on the new values until the store completes.
   [[nodiscard]] StoreStatus save_mark(uint16_t partition, const RoundMark& mark, StoreToken token);
-  /// What save_mark() left behind, found at start; of a partition of the first layer and all those
-  /// with the same slots.
+  /// Restores at startup what save_mark() stored, for all partitions that cover the same hash slots
+  /// as `partition`.
   void restore_mark(uint16_t partition, const State& state);
-  /// The copy shows again what a write had replaced that was refused behind its back: it is clean
-  /// for nothing, and emptied once it hears of a round.
+  /// Resets the replica's reap progress after storage lost an acknowledged write, which may have
+  /// been a tombstone. The replica is emptied when it next learns of a committed round.
   void vouch_no_more(uint16_t partition);
   void vouch_for_agreed_alone(uint16_t partition);
-  /// Rounds are stamps: one far ahead of the cluster clock is nobody's, and would empty copies.
+  /// Returns false for a reap round whose timestamp is far in the future. Accepting such a round
+  /// would empty healthy replicas.
   bool is_credible(Round round) const {
     return KINDRED_BUG(any_round_believed) ||
            stamp_unix_ms(round) <= now_ms + HybridClock::kJumpMsMax;
   }
-  /// The copy is gone: where it stood means nothing for the next one.
+  /// Resets the partition's reap progress, so that a future replica on this node does not inherit
+  /// it.
   void forget_mark(uint16_t partition);
-  /// Whether the last round agreed that this very state goes.
+  /// Returns true if the last reap round agreed to remove exactly this state.
   bool is_reaped(const KeyRef& key, const State& state) const {
     return !copies.at(key.partition).reaped.empty() && is_reaped(key, tree_digest(state));
   }
   bool is_reaped(const KeyRef& key, Digest digest) const {
     return std::ranges::binary_search(copies.at(key.partition).reaped, std::pair(key.hash, digest));
   }
-  /// Of the cluster document, generations first.
+  /// Returns the version of the cluster configuration, with the generation in the high bits and the
+  /// epoch in the low bits.
   uint64_t document_version() const;
 
-  /// A stamp for a write that extends `state`, above `above` too. 0: none is left above it.
+  /// Returns a timestamp for a new write that exceeds both `above` and everything in `state`, or 0
+  /// on overflow.
   [[nodiscard]] Stamp stamp(Now now, uint16_t partition, const State& state, Stamp above);
 
-  /// Every write of the partition is stamped above this: its reap rounds, and the last flush.
+  /// Returns the timestamp that every new write must exceed: that of the partition's latest reap
+  /// round or the last flush.
   Stamp stamp_floor(uint16_t partition) const;
 
-  /// Copies of the partition's keys turn up that were counted with `around`'s until now: what holds
-  /// for those holds for them.
+  /// Initialises the replica of a new partition from the partition `around`, from which it was
+  /// split.
   void split_copy(uint16_t partition, uint16_t around);
 
-  /// Ends the copy's actor, and those of the other layers' copies of its slots: what it wrote and
-  /// did not get through has an unknown outcome.
+  /// Gives new actors to the local replicas of the partition's hash slots after a possible data
+  /// loss. Their writes in progress fail with an unknown outcome.
   void end_actor(uint16_t partition);
-  /// The copy lacks writes that it acknowledged: it must be filled again, under a new actor.
+  /// Handles the loss of acknowledged writes. The replica gets a new actor and, if it has peers, is
+  /// bootstrapped again.
   void lose_writes(uint16_t partition);
-  /// Before records are taken out of a copy that fills: stores that it lacks them, so that it is
-  /// filling after a crash, too. False where the engine refuses.
+  /// Persists that a bootstrapping replica lacks records, so that the bootstrap resumes after a
+  /// crash. Call this before removing records. Returns false if the storage engine refuses.
   [[nodiscard]] bool store_loss(uint16_t partition);
-  /// A damaged record was found: the copy must be filled again, under a new actor.
+  /// Quarantines a corrupt record. Unless it is a hint, its replica gets a new actor and is
+  /// bootstrapped again.
   void quarantine(const KeyRef& key);
 
  private:
@@ -437,8 +496,8 @@ class ShardCore {
     return {config.background_bytes_per_s / std::max<uint8_t>(1, config.shard_count),
             config.background_p99_target_us};
   }
-  /// Who may be asked about a partition, and under which epoch: looked at by every request, changed
-  /// seldom.
+  /// A partition's epoch and live replicas, cached because every request reads them and they rarely
+  /// change.
   struct Reach {
     Epoch epoch = 0;
     uint8_t copies = 0;
@@ -448,7 +507,8 @@ class ShardCore {
     bool is_moving = false;
     bool is_served_here = false;
     boost::container::small_vector<NodeId, 3> others;
-    boost::container::small_vector<NodeId, 3> written;  // while it moves
+    /// The other live old and new replicas, set only while the partition moves.
+    boost::container::small_vector<NodeId, 3> written;
   };
   std::shared_ptr<const ClusterDocument> cluster_;
   bool is_leaving_ = false;
@@ -457,19 +517,21 @@ class ShardCore {
   uint8_t usual_copies_ = 0;
   uint64_t quorum_version_ = 1;
   QuorumDefaults quorum_of_any_;
-  boost::container::flat_map<NodeId, bool> peers_;  // whether it is up
+  boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
   std::vector<Reach> reach_;
   uint8_t tree_level_max_ = MerkleTree::kLevelMin;
   std::vector<ClaimMember> claim_members_;
-  std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;  // of partitions asked for so far
+  /// The fallback nodes of each partition, computed on first use.
+  std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;
 
-  /// `store(key)` hands the record to the engine.
+  /// Implements the commit functions. `store(key)` passes the record to the storage engine.
   template <typename Store>
   StoreStatus commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
                         size_t bytes, StoreToken token, Now now, Store store);
   void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
                    StoreToken token, Now now);
-  /// `change()` changes the collection, and tells how.
+  /// Stores a delta of a large collection. `change()` modifies the collection and returns the added
+  /// and removed elements.
   template <typename Change>
   StoreStatus amend_by(const KeyRef& asked, Collection& collection, Durability durability,
                        StoreToken token, Now now, Change change);

@@ -8,13 +8,13 @@
 
 namespace kindred {
 
-/// Peers that let a request wait for kPatienceUs and have answered nothing since. They are asked
-/// last, wherever somebody else may be asked too: a node that hangs or is cut off costs only what
-/// was asked of it before, long before it is taken for down. Used by one shard, on its thread.
+/// Tracks unresponsive peers: those that left a request unanswered for kPatienceUs and have not
+/// replied since. Requests try them last, so a hung or unreachable node is avoided long before it
+/// is declared down. Each shard has its own instance.
 class SilentPeers {
  public:
-  /// What a request waits for one peer. Far above what a sync takes, so that a busy peer is not
-  /// avoided, and far below the second or two within which a silent member is taken for down.
+  /// How long a request waits before it considers a peer unresponsive. This is far longer than a
+  /// disk sync, and far shorter than the second or two that failure detection takes.
   static constexpr uint64_t kPatienceUs = 50'000;
 
   bool empty() const { return until_us_.empty(); }
@@ -25,7 +25,7 @@ class SilentPeers {
       until_us_.erase(node);
     }
   }
-  /// Forgets those of long ago: whether they are up is known by then.
+  /// Forgets old entries, for which the failure detector has had time to decide.
   void expire(Now now) {
     if (!empty()) [[unlikely]] {
       std::erase_if(until_us_, [now](const auto& one) { return one.second <= now.mono_us; });

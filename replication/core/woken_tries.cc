@@ -12,7 +12,7 @@ void WokenTries::expect(uint64_t key_hash, uint64_t turn, uint64_t now_us) {
   }
 }
 
-/// Only one: clients of two nodes may have the same turn.
+/// Only one entry is removed, because clients on different nodes may have blocked at the same time.
 void WokenTries::cancel(uint64_t key_hash, uint64_t turn) {
   const auto [first, last] = tries_.equal_range({key_hash, turn});
   const auto expected =
@@ -31,7 +31,7 @@ std::vector<uint64_t> WokenTries::take_due(uint64_t now_us) {
   std::vector<uint64_t> due;
   for (auto one = tries_.begin(); one != tries_.end();) {
     if (now_us < one->second.until_us) {
-      one = tries_.upper_bound({one->first.first, UINT64_MAX});  // the next key
+      one = tries_.upper_bound({one->first.first, UINT64_MAX});  // Skip to the next key.
       continue;
     }
     if (one->second.request != 0) {

@@ -9,33 +9,35 @@
 
 namespace kindred {
 
-/// Clients that were woken at once ask from different nodes, so their requests arrive in any order.
-/// This puts them back into the order in which the clients came (docs/design/waiting.md). A client
-/// is named by its turn, Await::since. Pure; times are microseconds of the caller's clock.
+/// Restores the order of blocked clients that were woken together, whose retries come from
+/// different nodes and can arrive in any order (docs/design/waiting.md). The parameter `turn`
+/// identifies a client by its Await::since. Times are microseconds on the caller's clock.
 class WokenTries {
  public:
-  /// How long later clients wait for a woken one's request. Not so long that their nodes take this
-  /// one for silent.
+  /// How long later clients wait for an earlier client's retry. It is short enough that their nodes
+  /// do not consider this node unresponsive.
   static constexpr uint64_t kPatienceUs = SilentPeers::kPatienceUs / 2;
 
   bool empty() const { return tries_.empty(); }
 
-  /// The client was woken: its request will come.
+  /// Records that a client was woken and is expected to retry.
   void expect(uint64_t key_hash, uint64_t turn, uint64_t now_us);
-  /// It won't: the client has gone, or was served by another key.
+  /// Stops expecting a retry, because the client disconnected or was served from another key.
   void cancel(uint64_t key_hash, uint64_t turn);
-  /// Keeps a request's id, which is not 0, until take_due() returns it.
+  /// Holds a request's id, which must not be 0, until take_due() returns it.
   void hold(uint64_t key_hash, uint64_t turn, uint64_t request);
-  /// The requests that no earlier one is expected before, in the order in which they are to run.
+  /// Removes and returns, in execution order, the requests that need not wait for an earlier
+  /// client.
   [[nodiscard]] std::vector<uint64_t> take_due(uint64_t now_us);
 
  private:
   struct Try {
-    uint64_t request = 0;   // 0: it is expected,
-    uint64_t until_us = 0;  // so long
+    uint64_t request = 0;  // The request's id, or 0 if the retry has not arrived yet.
+    uint64_t until_us = 0;  // The time until which the retry is expected.
   };
 
-  std::multimap<std::pair<uint64_t, uint64_t>, Try> tries_;  // by key hash and turn
+  /// The retries, ordered by key hash and then by when the client blocked.
+  std::multimap<std::pair<uint64_t, uint64_t>, Try> tries_;
 };
 
 }  // namespace kindred

@@ -7,15 +7,18 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kSecondUs = 1'000'000;
-// As long as two ticks: whoever wants something has asked in between.
+// The refill interval spans two ticks, so all waiting work asks for tokens between two refills.
 constexpr uint64_t kRefillUs = 10'000;
-constexpr uint64_t kRefillMaxUs = 200'000;  // of time that passed while nobody asked
-constexpr uint64_t kSavedUs = 50'000;       // of the rate may be saved up by each kind of work
-constexpr double kLearnt = 0.25;            // of what a window shows
-constexpr double kLearntAtFloor = 0.05;     // where the floor may have had its part in it
-constexpr double kLearntTimesMax = 2;       // what is known: one window may have met a stall
+constexpr uint64_t kRefillMaxUs = 200'000;  // One refill credits at most this much time.
+// Each kind of work may save up this much time's worth of tokens.
+constexpr uint64_t kSavedUs = 50'000;
+constexpr double kLearnt = 0.25;  // The weight of a new sample in the baseline latency.
+// The lower weight of a sample that background work at the minimum rate may have inflated.
+constexpr double kLearntAtFloor = 0.05;
+// A sample is capped at this multiple of the baseline, because it may include a stall.
+constexpr double kLearntTimesMax = 2;
 constexpr double kTargetFactor = 1.5;
-constexpr uint64_t kStartPart = 4;  // of the highest rate, until the foreground has been heard
+constexpr uint64_t kStartPart = 4;  // The initial rate is the maximum divided by this.
 
 }  // namespace
 
@@ -97,7 +100,7 @@ void BackgroundBudget::judge() {
   const uint64_t rate = figures_.bytes_per_s;
   const bool is_slow = p99_us > figures_.target_us;
   const bool has_room = p99_us < figures_.target_us * 3 / 4;
-  // Where nothing is spent, it is not for the background to give way.
+  // Back off only if background work ran, because otherwise it did not cause the latency.
   if (is_slow && spent_in_window_ > 0) {
     change_rate(rate / 2);
   } else if (!is_slow) {

@@ -8,72 +8,76 @@
 
 namespace kindred {
 
-/// What a node does that no client waits for.
+/// The kinds of background work, which is work that no client waits for.
 enum class BackgroundWork : uint8_t {
-  kTransfers,  // fills of copies that lack something, copies handed over
-  kHints,      // hints brought to their nodes
-  kExchanges,  // anti-entropy
+  kTransfers,  // Bootstraps and ownership handoffs.
+  kHints,  // Hint delivery.
+  kExchanges,  // Anti-entropy exchanges.
   kReadRepair,
-  kRebuilds,  // of trees
-  kSweeps,    // of what a flush made dead
-  kReaping,   // of tombstones
+  kRebuilds,  // Merkle tree rebuilds.
+  kSweeps,  // Removal of flushed records.
+  kReaping,  // Tombstone removal.
 };
 inline constexpr size_t kBackgroundWorks = 7;
 
 struct BudgetLimits {
   uint64_t bytes_per_s_max = 64ULL << 20;
-  uint64_t p99_target_us = 0;  // of the foreground; 0: what it is without background work, and half
+  /// The target p99 latency of client requests. With 0, the target is 1.5 times the latency
+  /// measured without background work.
+  uint64_t p99_target_us = 0;
 };
 
-/// What a budget has decided so far.
+/// The current rate and the counters of a BackgroundBudget.
 struct BudgetFigures {
-  uint64_t bytes_per_s = 0;      // that may be spent now
-  uint64_t bytes_per_s_max = 0;  // at most
-  uint64_t p99_us = 0;           // of the foreground, in the last window that was judged
-  uint64_t target_us = 0;        // that the window was judged by; 0: none was
-  uint64_t slowdowns = 0;        // windows after which less may be spent, and more
+  uint64_t bytes_per_s = 0;  // The current rate limit.
+  uint64_t bytes_per_s_max = 0;  // The configured ceiling for the rate limit.
+  uint64_t p99_us = 0;  // The p99 client latency in the last evaluated window.
+  uint64_t target_us = 0;  // The latency target in that window, or 0 if there was none.
+  uint64_t slowdowns = 0;  // The number of times that the rate limit was lowered.
   uint64_t speedups = 0;
   std::array<uint64_t, kBackgroundWorks> spent_bytes{};
 
   void add(const BudgetFigures& other);
 };
 
-/// One budget for all background work of a shard, fed back from the foreground (the paper's section
-/// 6.5): in each window the 99th percentile of what clients' requests took is compared with a
-/// target. Above it the rate is halved, just below it grows by an eighth, far below it by half;
-/// where hardly anything is asked for, it doubles. Each kind of work that wants something gets the
-/// same share of the rate, and what is not wanted goes to the others. A floor is left to all of
-/// them together, so that repair comes to its end under any load.
+/// An adaptive rate limit for all background work of a shard (Dynamo paper, section 6.5).
 ///
-/// The target is learnt from windows in which nothing was spent, or no more than the floor: then
-/// background work is not what makes requests slow. Pure, not thread-safe.
+/// After each time window, the p99 latency of client requests is compared with a target. The rate
+/// is halved if latency is above the target. It grows by an eighth if latency is just below the
+/// target and by half if it is far below, and it doubles if there are almost no requests. All kinds
+/// of work that are waiting share the rate equally. A minimum rate ensures that repair finishes
+/// under any load.
+///
+/// The target is learned from windows with little or no background work. The class does no I/O and
+/// is not thread-safe.
 class BackgroundBudget {
  public:
   static constexpr uint64_t kWindowUs = 500'000;
-  /// Requests without which a window is not judged but goes on, up to kWindowsMax times as long.
+  /// A window with fewer requests than this is extended, up to kWindowsMax times its normal length.
   static constexpr uint64_t kRequestsMin = 20;
   static constexpr uint64_t kWindowsMax = 4;
   static constexpr uint64_t kTargetMinUs = 250;
   static constexpr uint64_t kFloorBytesPerS = 1ULL << 20;
-  /// Listing a key costs this, its bytes aside.
+  /// The fixed cost of scanning a key, in addition to its size.
   static constexpr uint64_t kBytesPerKey = 128;
-  /// Letting a key go does: two loads and two stores of a few bytes, and its part of six marks.
+  /// The cost of reaping a key: two small loads, two small stores and a share of the six RoundMark
+  /// writes of its reap round.
   static constexpr uint64_t kBytesPerReapedKey = 1024;
 
   explicit BackgroundBudget(const BudgetLimits& limits);
   void set_limits(const BudgetLimits& limits);
 
-  /// A client's request was answered after so long.
+  /// Records the latency of a client request.
   void note_request(uint64_t took_us) { latencies_.add(took_us); }
-  /// Call some times a second while there are requests or work.
+  /// Adjusts the rate. Call it several times a second while there are requests or background work.
   void tick(uint64_t now_us);
 
-  /// Whether a piece of such work may begin; who gets no for an answer asks again at the next tick.
-  /// Work is counted when it is done, so one piece may overdraw.
+  /// Returns whether a unit of this work may start. If not, the caller should retry at the next
+  /// tick. Work is charged afterwards, so one unit may overdraw the budget.
   [[nodiscard]] bool may_begin(BackgroundWork work, uint64_t now_us);
   void spend(BackgroundWork work, uint64_t bytes);
-  /// The same for what a peer asked for, who goes by its own budget: it holds up such work here for
-  /// a second at the floor at most.
+  /// Charges work that a peer requested under its own budget. The resulting debt is capped at one
+  /// second of the minimum rate, so that peers cannot starve local work.
   void spend_for_peer(BackgroundWork work, uint64_t bytes);
 
   const BudgetFigures& figures() const { return figures_; }
@@ -88,13 +92,14 @@ class BackgroundBudget {
   BudgetLimits limits_;
   BudgetFigures figures_;
   std::array<int64_t, kBackgroundWorks> tokens_{};
-  std::array<bool, kBackgroundWorks> is_wanted_{};  // since the last refill
+  /// The kinds of work that have asked for tokens since the last refill.
+  std::array<bool, kBackgroundWorks> is_wanted_{};
   uint64_t refilled_us_ = 0;
-  Latencies latencies_;  // of the window
+  Latencies latencies_;  // Client latencies in the current window.
   uint64_t window_began_us_ = 0;
-  uint64_t windows_joined_ = 0;  // that had too few requests, into this one
+  uint64_t windows_joined_ = 0;  // How often the current window has been extended.
   uint64_t spent_in_window_ = 0;
-  double quiet_p99_us_ = 0;  // 0: not learnt yet
+  double quiet_p99_us_ = 0;  // The p99 latency without background work, or 0 if unknown.
 };
 
 }  // namespace kindred

@@ -6,19 +6,20 @@ namespace kindred {
 
 namespace {
 
-// A child's hash is 8 bytes, a listed key some 30: so few keys are listed at once.
+// A subtree with at most this many keys is listed instead of expanded. A child hash costs 8 bytes
+// and a listed key about 30.
 constexpr uint64_t kListedKeys = 16;
-constexpr uint8_t kLevelsDown = 4;         // children asked for at a time: 16 a node
-constexpr uint8_t kLevelsDownFromTop = 6;  // of the root
-// Nodes looked into at a time: few until the first leaves have shown how much differs.
+constexpr uint8_t kLevelsDown = 4;  // Levels per request, giving 16 descendants per node.
+constexpr uint8_t kLevelsDownFromTop = 6;  // Levels in the first request below the root.
+// The number of nodes expanded per request until the first leaves show how much differs.
 constexpr size_t kSampleNodes = 16;
 constexpr size_t kBatchNodes = Descent::kNodesMax >> kLevelsDown;
 constexpr size_t kSampleLeavesMin = 64;
 
 }  // namespace
 
-/// Where a node is better listed than looked into: nothing is below it, or little, or one side has
-/// nothing at all.
+/// Returns whether to list a node's keys instead of expanding it. That is the case if it has no
+/// children or few keys, or if either replica is empty.
 bool Descent::is_leaf(const MerkleTree& mine, Node node) const {
   const uint64_t keys = std::max(mine.keys(), their_keys_);
   return straight_ || node.level >= std::min(mine.level(), their_level_) ||
@@ -84,7 +85,7 @@ bool Descent::answer(const MerkleTree& mine, const NodesAnswer& theirs) {
   their_level_ = theirs.leaf_level;
   their_keys_ = theirs.keys;
   size_t differing = 0;
-  // Backwards, so that the first ones are looked into first and spans come in order.
+  // Push in reverse, so that nodes are expanded and ranges are reported in key order.
   for (size_t i = asked_.nodes.size(); i-- > 0;) {
     if (mine.node(asked_.level, asked_.nodes[i]) != theirs.hashes[i]) {
       open_.push_back(Node{asked_.level, asked_.nodes[i]});

@@ -9,44 +9,46 @@
 
 namespace kindred {
 
-/// Nodes of one level of a peer's tree.
+/// A request for the hashes of some nodes on one level of a peer's Merkle tree.
 struct NodesQuestion {
   uint8_t level = 0;
-  std::vector<uint32_t> nodes;  // ascending
+  std::vector<uint32_t> nodes;  // Node indexes in ascending order.
 };
 
-/// What a peer says of its tree.
+/// A peer's reply to a `NodesQuestion`.
 struct NodesAnswer {
-  uint8_t leaf_level = 0;            // of the peer's tree
-  uint64_t keys = 0;                 // in its copy
-  std::span<const uint64_t> hashes;  // of the nodes asked for, in their order
+  uint8_t leaf_level = 0;  // The depth of the peer's tree.
+  uint64_t keys = 0;  // The number of keys in the peer's replica.
+  std::span<const uint64_t> hashes;  // The hashes of the requested nodes, in request order.
 };
 
-/// Finds where two copies differ: asks for the root, then for the children of what differs, down to
-/// the leaves of the shallower tree, or to where listing a span's keys costs less than asking on.
-/// Where most leaves of a sample differ, it asks no more and takes all the rest for differing.
-/// Pure; the tree of this side may change meanwhile. Not thread-safe.
+/// Finds the key ranges in which two replicas differ by descending their Merkle trees.
+///
+/// It requests the peer's root and then the children of each differing node. It stops at the leaves
+/// of the shallower tree, or earlier if listing the keys is cheaper. If most leaves in a sample
+/// differ, it treats all remaining subtrees as different. The local tree may change during the
+/// descent. The class does no I/O and is not thread-safe.
 class Descent {
  public:
-  /// Nodes in a question at most.
+  /// The maximum number of nodes in one request.
   static constexpr size_t kNodesMax = 4096;
 
-  /// What to ask the peer next; good until the answer. Null: the answer to the last one is awaited,
-  /// or there is nothing more to ask.
+  /// Returns the next request for the peer, which stays valid until answer() is called. Returns
+  /// null if a reply is outstanding or nothing is left to request.
   const NodesQuestion* next(const MerkleTree& mine);
-  /// The answer to that. False where it can't be one: the descent can't go on.
+  /// Processes the peer's reply. Returns false if the reply is invalid, which ends the descent.
   [[nodiscard]] bool answer(const MerkleTree& mine, const NodesAnswer& theirs);
 
-  /// A span whose keys are to be compared, in their order; neighbours come as one. None: nothing is
-  /// known to differ now; after the next answer there may be more.
+  /// Returns the next range of keys to compare, with adjacent ranges combined. Returns nothing if
+  /// no differing range is pending; a later reply may reveal more.
   std::optional<KeySpan> take_span(const MerkleTree& mine);
 
   /// Whether the roots have been compared.
   bool knows_root() const { return has_root_; }
-  /// Whether nothing is left to ask or to take.
+  /// Whether the descent is finished and all differing ranges have been taken.
   bool is_over() const { return has_root_ && !is_asking_ && open_.empty() && runs_.empty(); }
   uint64_t nodes_asked() const { return nodes_asked_; }
-  /// Whether it took spans for differing without asking on.
+  /// Whether so many leaves differed that the remaining subtrees were assumed to differ.
   bool went_straight() const { return straight_; }
 
  private:
@@ -73,7 +75,7 @@ class Descent {
   uint8_t their_level_ = 0;
   uint64_t their_keys_ = 0;
   uint64_t nodes_asked_ = 0;
-  std::vector<Node> open_;  // differ and are to be looked into, the first ones last
+  std::vector<Node> open_;  // A stack of differing nodes to expand, with the lowest keys on top.
   std::deque<Run> runs_;
 };
 

@@ -16,12 +16,12 @@ class Latencies {
     ++count_;
   }
   uint64_t count() const { return count_; }
-  /// The upper end of the bucket that holds the value which `per_mille` of all don't exceed.
+  /// Returns the upper bound of the bucket that holds the given quantile, such as 990 for p99.
   uint64_t percentile_us(uint64_t per_mille) const;
   void clear() { *this = Latencies(); }
 
  private:
-  static constexpr unsigned kOctaveBits = 3;  // 8 buckets an octave
+  static constexpr unsigned kOctaveBits = 3;  // Each power of two has 8 buckets.
   static constexpr uint64_t kBucketsAnOctave = uint64_t{1} << kOctaveBits;
   static constexpr size_t kBuckets = 30 * kBucketsAnOctave;
 

@@ -8,7 +8,7 @@
 
 namespace kindred {
 
-/// What LiveCount knows, as numbers.
+/// A serializable snapshot of the key counts in a LiveCount.
 struct CountFigures {
   std::array<uint64_t, 7> by_siblings{};
   std::array<uint64_t, 7> by_clock{};
@@ -17,21 +17,24 @@ struct CountFigures {
   uint64_t crowded = 0;
   uint64_t expiring = 0;
   uint64_t passed_tick = 0;
-  std::vector<std::pair<uint64_t, uint64_t>> dying;  // tick, keys that die then; ascending
+  /// Pairs of a time tick and the number of keys that expire in it, sorted by tick.
+  std::vector<std::pair<uint64_t, uint64_t>> dying;
   friend bool operator==(const CountFigures&, const CountFigures&) = default;
 };
 
-/// What a clean stop keeps of a copy, so that the next start need not read its records: its tree
-/// and its counts. docs/design/anti-entropy.md
+/// The Merkle tree and key counts of a replica. They are saved at a clean shutdown so that the next
+/// start need not scan the records. See docs/design/anti-entropy.md.
 struct SavedCopy {
-  uint64_t keys = 0;             // of the tree
-  std::vector<uint64_t> leaves;  // a power of two of them; none where there are no keys
-  CountFigures count;            // of the first database
-  std::map<uint8_t, CountFigures> other_counts;  // by DatabaseId
+  uint64_t keys = 0;  // The number of keys in the tree.
+  /// The leaf hashes. Their number is a power of two, or 0 if there are no keys.
+  std::vector<uint64_t> leaves;
+  CountFigures count;  // The counts of database 0.
+  /// The counts of the other databases, by DatabaseId.
+  std::map<uint8_t, CountFigures> other_counts;
   friend bool operator==(const SavedCopy&, const SavedCopy&) = default;
 };
 
-/// Whether its numbers can be true of one copy, tree and counts together.
+/// Returns whether the saved tree and counts are consistent with each other.
 [[nodiscard]] bool is_sound(const SavedCopy& saved);
 
 }  // namespace kindred

@@ -48,7 +48,7 @@ void MerkleTree::fold(uint8_t level) {
 }
 
 uint64_t MerkleTree::node(uint8_t level, uint32_t index) const {
-  require(level <= level_ && index < uint32_t{1} << level, "a tree is asked for nodes it has");
+  require(level <= level_ && index < uint32_t{1} << level, "the requested Merkle tree node exists");
   if (level == 0) {
     return root_;
   }
@@ -60,8 +60,8 @@ uint64_t MerkleTree::node(uint8_t level, uint32_t index) const {
   return xor_of(begin, begin + width);
 }
 
-// Rounds of the last slot may lie beyond the partition where its slots are no power of two: such
-// spans hold no keys, and reading them finds none.
+// If the slot count is not a power of two, some sort keys lie beyond the partition's last slot.
+// They map to the end of the partition, so their ranges are empty.
 KeyPosition MerkleTree::position_at(uint64_t order, bool is_end) const {
   const uint64_t slot = slots_.first + (order >> (64 - slot_bits_));
   const uint64_t low = is_end ? (uint64_t{1} << slot_bits_) - 1 : 0;
@@ -81,9 +81,9 @@ KeySpan MerkleTree::span_of(uint8_t level, uint32_t index) const {
 }
 
 MerkleTree MerkleTree::restored(SlotRange slots, std::vector<uint64_t> leaves, uint64_t keys) {
-  require(std::has_single_bit(leaves.size()), "a tree has a power of two of leaves");
+  require(std::has_single_bit(leaves.size()), "the number of leaves is a power of two");
   MerkleTree tree(slots, static_cast<uint8_t>(std::countr_zero(leaves.size())));
-  require(tree.leaves_.size() == leaves.size(), "a tree's leaves are within their bounds");
+  require(tree.leaves_.size() == leaves.size(), "the number of leaves is in range");
   tree.leaves_ = std::move(leaves);
   tree.root_ = xor_of(tree.leaves_.data(), tree.leaves_.data() + tree.leaves_.size());
   tree.keys_ = keys;

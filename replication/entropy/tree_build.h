@@ -6,38 +6,39 @@
 
 namespace kindred {
 
-/// Builds the tree of a copy anew from pages of its stored order, while writes go on: what lies
-/// behind the last page is counted by the writes, what lies before it will be read. Pure: whoever
-/// owns it reads the pages. Not thread-safe.
+/// Rebuilds a replica's Merkle tree from a paged scan while writes continue. Writes to keys that
+/// were already scanned update the new tree directly, and the scan picks up the others. The caller
+/// reads the pages. Not thread-safe.
 class TreeBuild {
  public:
   TreeBuild(SlotRange slots, uint8_t level) : tree_(slots, level) {}
 
-  /// A key's state was replaced, as MerkleTree::update().
+  /// Records a concurrent write. The arguments are those of MerkleTree::update().
   void note(KeyPosition key, Digest before, Digest after);
 
-  /// The page behind the last one is asked for now. Writes from here on may show in it or not.
+  /// Call this when requesting the next page, which may or may not reflect later writes.
   void begin_page();
-  /// One of its entries; those that were written meanwhile count as written.
+  /// Adds an entry of the page, unless a write has replaced it since begin_page().
   void add(KeyPosition key, Digest digest);
-  /// The page held all entries up to `last`, at which the next one goes on. Keys of one position
-  /// are taken for one: two keys of one hash in one slot only cost exchanges that find nothing.
+  /// Ends a page that covered all entries up to `last`. Keys with the same slot and hash are
+  /// treated as one; such a collision only causes needless anti-entropy exchanges.
   void end_page(KeyPosition last);
-  /// The page held all entries that were left.
+  /// Ends the final page and completes the tree.
   void end_last_page();
 
   bool complete() const { return complete_; }
-  /// Once complete.
+  /// Returns the new tree. Requires complete().
   MerkleTree take() { return std::move(tree_); }
 
  private:
   void take_in(KeyPosition last);
 
   MerkleTree tree_;
-  bool has_read_ = false;  // read_to_ holds
+  bool has_read_ = false;  // Whether `read_to_` is valid.
   bool complete_ = false;
   KeyPosition read_to_;
-  std::map<KeyPosition, Digest> written_;  // since the page was asked for, behind read_to_
+  /// Writes to keys after `read_to_` since the current page was requested.
+  std::map<KeyPosition, Digest> written_;
 };
 
 }  // namespace kindred

@@ -8,10 +8,11 @@ namespace kindred {
 
 namespace {
 
-constexpr uint64_t kHintHeadBytes = 64;  // stored key, checksum and head of the record
+// The approximate overhead of the storage key, checksum and record header.
+constexpr uint64_t kHintHeadBytes = 64;
 constexpr uint64_t kBytesADot = 16;
 
-/// False where nothing was counted there.
+/// Decrements the counter for `at`. Returns false if there is no such counter.
 template <typename At>
 bool take_one(std::map<At, uint64_t>& counts, At at) {
   const auto place = counts.find(at);
@@ -91,7 +92,7 @@ void HintBook::damaged(const KeyRef& hint) {
 
 void HintBook::reverted(const KeyRef& hint, const HintMark& lost, const HintMark& shown) {
   end_actor(hint);
-  stored(hint, lost, shown);  // what took the place of a lost hint, be it nothing, supersedes it
+  stored(hint, lost, shown);  // The lost hint counts as superseded, even if nothing replaces it.
 }
 
 ActorId HintBook::actor(const KeyRef& hint) const {

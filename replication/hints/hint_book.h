@@ -12,23 +12,26 @@
 
 namespace kindred {
 
-/// How one hint counts. Absent where the state was never written.
+/// The size and age of one hint, used for accounting. `is_there` is false if the hint does not
+/// exist.
 struct HintMark {
   bool is_there = false;
-  uint64_t bytes = 0;     // about what it takes in the engine
-  uint64_t since_ms = 0;  // cluster clock: its newest write, from which its age is taken
+  uint64_t bytes = 0;  // The approximate size of the hint in storage.
+  /// The cluster time of the hint's newest write, from which its age is measured.
+  uint64_t since_ms = 0;
 };
 [[nodiscard]] HintMark hint_mark(const KeyRef& hint, const State& state);
 
-/// Why a hint went.
+/// The reason why a hint was removed.
 enum class HintEnd : uint8_t {
-  kDelivered,   // its target, or the owners after it, hold it
-  kSuperseded,  // another state took its place, or a flush made it dead
-  kExpired,     // too old, and a write quorum of the other primaries holds it; or damaged
+  kDelivered,  // The target, or the replicas that replaced it, stored the hint.
+  kSuperseded,  // A newer hint replaced it, or its key was flushed.
+  /// The hint was corrupt, or it was too old and a write quorum of other replicas has its data.
+  kExpired,
 };
 
-/// What happened to hints; with what is pending: stored = delivered + superseded + expired +
-/// pending, at every moment. What a start finds counts as stored.
+/// Hint counters. At all times, stored = delivered + superseded + expired + the pending hints.
+/// Hints found at startup count as stored.
 struct HintCounts {
   uint64_t stored = 0;
   uint64_t delivered = 0;
@@ -38,60 +41,66 @@ struct HintCounts {
   void add(const HintCounts& other);
 };
 
-/// What waits for one target.
+/// A summary of the pending hints for one target node.
 struct HintsOfTarget {
   NodeId target = 0;
   uint64_t count = 0;
   uint64_t bytes = 0;
-  uint64_t oldest_ms = 0;  // cluster clock; rounded down to HintBook::kAgeTickMs
+  /// The cluster time of the oldest hint, rounded down to HintBook::kAgeTickMs.
+  uint64_t oldest_ms = 0;
 };
 
-/// What a shard knows of its hints without reading them: how many, how large and how old for whom,
-/// and the actors that fallbacks write with. Memory grows with targets and partitions, not with
-/// hints. Not thread-safe.
+/// Tracks the number, size and age of a shard's hints for each target node, without an in-memory
+/// entry for each hint. It also holds the actors with which this node writes as a fallback. The
+/// class is not thread-safe.
 class HintBook {
  public:
   static constexpr uint64_t kAgeTickMs = 1024;
 
-  /// Hints are counted by their slots alone: those of all layers with the first one's partition.
+  /// Sets the number of partitions per layer. Hints are counted under the first-layer partition of
+  /// their hash slot.
   void set_slot_partitions(uint32_t count) { slot_partitions_ = count; }
 
-  /// A state was stored as `hint` over what `before` says.
+  /// Records that a hint was stored, replacing the one that `before` describes.
   void stored(const KeyRef& hint, const HintMark& before, const HintMark& after);
-  /// The hint was erased.
+  /// Records that a hint was erased.
   void ended(const KeyRef& hint, const HintMark& before, HintEnd why);
-  /// The hint's record is damaged: it is gone, whatever it was.
+  /// Records that a corrupt hint of unknown size and age was dropped.
   void damaged(const KeyRef& hint);
-  /// The engine refused what was stored last: `lost` is gone, `shown` is there again.
+  /// Records that storing the hint `lost` failed, so that the earlier hint `shown` is current
+  /// again.
   void reverted(const KeyRef& hint, const HintMark& lost, const HintMark& shown);
 
-  /// The actor that lives as long as this hint; 0: none was needed yet.
+  /// Returns the actor for writes to this hint, or 0 if none has been assigned. The actor ends when
+  /// the hint is erased.
   ActorId actor(const KeyRef& hint) const;
-  /// Gives the hint that is about to be stored an actor.
+  /// Assigns an actor to a hint that is about to be stored.
   void set_actor(const KeyRef& hint, ActorId actor);
-  /// What was written under the hint's actor may be lost: the next write needs another.
+  /// Discards the hint's actor because its writes may be lost. The next write gets a new actor.
   void end_actor(const KeyRef& hint);
 
-  /// Those for whom there are hints of keys with the partition's slots.
+  /// Returns the nodes that have pending hints in the partition's hash slots.
   std::vector<NodeId> targets_in(uint16_t partition) const;
-  /// Those for whom there is any hint.
+  /// Returns all nodes that have pending hints.
   std::vector<NodeId> targets() const;
-  /// Partitions of the first layer with whose slots there are hints for `target`, ascending.
+  /// Returns, in ascending order, the first-layer partitions whose hash slots have hints for
+  /// `target`.
   std::vector<uint16_t> partitions_of(NodeId target) const;
   std::vector<HintsOfTarget> pending() const;
   uint64_t pending_count() const { return count_; }
   uint64_t pending_bytes() const { return bytes_; }
-  /// Of the oldest hint for `target`; 0 where there is none.
+  /// Returns the cluster time of the oldest hint for `target`, or 0 if there is none.
   uint64_t oldest_ms(NodeId target) const;
   const HintCounts& counts() const { return counts_; }
-  /// Grows with every hint that comes.
+  /// Returns a counter that increases whenever a hint is stored.
   uint64_t version() const { return version_; }
 
  private:
   struct Tally {
     uint64_t bytes = 0;
     std::map<uint16_t, uint64_t> by_partition;
-    std::map<uint64_t, uint64_t> by_age;  // tick -> hints
+    /// The number of hints written in each interval of kAgeTickMs.
+    std::map<uint64_t, uint64_t> by_age;
   };
   void add(const KeyRef& hint, const HintMark& mark);
   void remove(const KeyRef& hint, const HintMark& mark);

@@ -12,39 +12,42 @@
 
 namespace kindred {
 
-/// All hints that a node has of one key.
+/// All hints that this node holds for one key.
 struct HintsOfKey {
-  State state;  // merged; never written where there is no hint
+  State state;  // The merge of the hints, or an empty state if there are none.
   boost::container::small_vector<std::pair<NodeId, HintMark>, 2> marks;
 
   HintMark mark_of(NodeId target) const;
   void set_mark(NodeId target, const HintMark& mark);
 };
 
-/// Reads all hints of a key as one state: what a fallback knows of it. Not thread-safe.
+/// Reads all local hints for a key and merges them into one state, from which a fallback node
+/// serves requests. The class is not thread-safe.
 class HintReader {
  public:
-  /// `ports` and `book` outlive the reader. `first_id`: of the storage tokens it makes, which count
-  /// up from there.
+  /// `ports` and `book` must outlive the reader. Its storage tokens count up from `first_id`.
   HintReader(ShardPorts& ports, HintBook& book, StoreToken first_id)
       : ports_(ports), book_(book), last_id_(first_id) {}
 
-  /// kPending: it would block, so read() must follow. Values may be borrowed until the next store
-  /// of one of the hints.
+  /// Reads the hints without blocking. If the result is kPending, call read(). Values may be
+  /// borrowed and are then valid until one of the hints is stored again.
   [[nodiscard]] LoadStatus try_read(const KeyRef& key, HintsOfKey* hints);
-  /// What comes of it is told by on_loaded(), for `asker`.
+  /// Starts an asynchronous read. on_loaded() returns the result with the given token.
   void read(const KeyRef& key, StoreToken asker);
 
   struct Done {
     StoreToken asker = 0;
     LoadStatus status = LoadStatus::kLoaded;
-    HintsOfKey hints;  // as they are now, owned
+    HintsOfKey hints;  // The key's current hints, which own their values.
   };
-  /// Takes in a load that was asked under `id`; the whole, where it was the last of its read.
+  /// Handles the completion of the storage load `id`. Returns the result of its read if no other
+  /// loads are outstanding.
   std::optional<Done> on_loaded(uint64_t id, LoadStatus status, const State& state);
-  /// A hint was stored, or erased (never written): reads under way may have it from before.
+  /// Updates the reads in progress after a hint was stored or erased. `state` is empty for an
+  /// erased hint.
   void changed(const KeyRef& hint, const State& state);
-  /// Whether a read of the hint's key waits, so that changed() will take its state.
+  /// Returns true if a read of the hint's key is in progress, so that changed() needs the new
+  /// state.
   bool is_reading(const KeyRef& hint) const;
 
  private:
@@ -56,11 +59,11 @@ class HintReader {
   struct Load {
     uint64_t read = 0;
     std::string key;
-    KeyRef hint;  // views `key`
+    KeyRef hint;  // The hint's storage key, which points into `key`.
   };
   void take(HintsOfKey* hints, const KeyRef& hint, const State& state);
-  /// False where the load is pending or has failed. A damaged hint fails no read: it is dropped,
-  /// and the others are all that there is.
+  /// Merges a loaded hint into `hints`. Returns false if the load is pending or failed. A corrupt
+  /// hint is dropped and does not fail the read.
   [[nodiscard]] bool take_loaded(HintsOfKey* hints, const KeyRef& hint, LoadStatus status,
                                  const State& state);
 

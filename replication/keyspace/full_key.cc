@@ -9,7 +9,8 @@ namespace {
 
 using SlotTag = std::array<char, 2>;
 
-/// CRC16 gives each slot to four pairs of bytes. This takes the lowest that can stand in braces.
+/// Finds a two-byte hash tag for each slot. CRC16 maps four byte pairs to each slot, and this picks
+/// the lowest one that does not contain '}'.
 std::vector<SlotTag> tags_by_slot() {
   std::vector<SlotTag> tags(kSlotCount);
   for (uint32_t pair = UINT16_MAX + 1; pair-- > 0;) {

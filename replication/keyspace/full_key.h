@@ -9,11 +9,12 @@
 
 namespace kindred {
 
-// A client knows a key by its database and its name. The store knows it by its full key. Mostly
-// that is the name. A key of another database than the first, or in another slot than its name has,
-// gets a prefix: a mark, the database, and a hash tag that gives the slot. docs/design/databases.md
+// Clients identify a key by database and name, and storage identifies it by its full key. The full
+// key is usually just the name. If the key is not in database 0, or is not in the slot that its
+// name hashes to, the name gets a prefix: a marker, the database id and a hash tag that selects the
+// slot. See docs/design/databases.md.
 
-/// Names a database for good. SELECT takes its number, which is the same until a SWAPDB.
+/// The permanent id of a database. It equals the SELECT number until SWAPDB changes that number.
 using DatabaseId = uint8_t;
 inline constexpr DatabaseId kDatabases = 16;
 
@@ -30,9 +31,10 @@ constexpr bool has_database(DatabaseSet set, DatabaseId id) {
 inline constexpr std::string_view kKeyMark = "\xff\xfeKdb";
 inline constexpr std::size_t kKeyPrefixBytes = kKeyMark.size() + 5;
 
-/// A client's name that looks so gets a prefix too.
+/// Returns whether `key` starts with a full-key prefix. A client's key name that happens to start
+/// with one is escaped by adding another.
 inline bool has_key_prefix(std::string_view key) {
-  // The first byte settles it for nearly all keys, without a call.
+  // Checking the first byte rejects nearly all keys without a function call.
   return key.size() >= kKeyPrefixBytes && key.front() == kKeyMark.front() &&
          key.starts_with(kKeyMark) && static_cast<uint8_t>(key[kKeyMark.size()]) < kDatabases &&
          key[kKeyMark.size() + 1] == '{' && key[kKeyPrefixBytes - 1] == '}';
@@ -40,14 +42,14 @@ inline bool has_key_prefix(std::string_view key) {
 inline DatabaseId database_of(std::string_view full_key) {
   return has_key_prefix(full_key) ? static_cast<DatabaseId>(full_key[kKeyMark.size()]) : 0;
 }
-/// Views `full_key`.
+/// Returns the name that clients see, as a view into `full_key`.
 inline std::string_view key_name(std::string_view full_key) {
   return has_key_prefix(full_key) ? full_key.substr(kKeyPrefixBytes) : full_key;
 }
 
-/// key_slot() of the result is `slot`. Any thread.
+/// Builds a full key that hashes to `slot`. Thread-safe.
 [[nodiscard]] std::string full_key(DatabaseId database, SlotIndex slot, std::string_view name);
-/// A keyspace's pattern with its database; database_of() and key_name() take it apart again.
+/// Qualifies a keyspace pattern with its database. database_of() and key_name() extract the parts.
 [[nodiscard]] std::string full_pattern(DatabaseId database, std::string_view pattern);
 
 }  // namespace kindred

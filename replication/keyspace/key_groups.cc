@@ -6,10 +6,11 @@ namespace kindred {
 
 namespace {
 
-/// Slots between the groups that one pattern makes in two databases.
+/// The slot offset per database, so that the same pattern uses a different slot in each one.
 constexpr uint32_t kDatabaseStride = kSlotCount / kDatabases;
 
-/// "bull:mail" of "bull:mail:wait" and 2; all of a name that has no more.
+/// Returns up to `parts` leading colon-separated parts of the name. For example, 2 parts of
+/// "bull:mail:wait" are "bull:mail".
 std::string_view first_parts(std::string_view name, uint8_t parts) {
   size_t end = name.find(':');
   for (; parts > 1 && end != std::string_view::npos; --parts) {

@@ -10,16 +10,16 @@
 
 namespace kindred {
 
-/// The slots of keys, where keyspaces keep some together (Keyspace::together).
+/// Maps key names to slots under the colocation rules of the keyspaces (Keyspace::together).
 class KeyGroups {
  public:
   KeyGroups() = default;
   explicit KeyGroups(const Keyspaces& keyspaces);
 
   bool empty() const { return rules_.empty(); }
-  /// That of the key's group; key_slot() of the name where it is in none.
+  /// Returns the slot of the key's colocation group, or key_slot(name) if no rule matches.
   [[nodiscard]] SlotIndex slot_of(DatabaseId database, std::string_view name) const;
-  /// Those in which a key may have another slot by `other`.
+  /// Returns the databases in which `other` may map some key to a different slot.
   [[nodiscard]] DatabaseSet differences(const KeyGroups& other) const;
 
   friend bool operator==(const KeyGroups&, const KeyGroups&) = default;
@@ -27,11 +27,11 @@ class KeyGroups {
  private:
   struct Rule {
     DatabaseId database = 0;
-    std::string pattern;  // without its database
+    std::string pattern;  // The pattern without its database prefix.
     uint8_t parts = 0;
     friend bool operator==(const Rule&, const Rule&) = default;
   };
-  std::vector<Rule> rules_;  // the closest first
+  std::vector<Rule> rules_;  // Sorted with the most specific pattern first.
 };
 
 }  // namespace kindred

@@ -6,7 +6,7 @@ namespace kindred {
 
 namespace {
 
-/// 0 where none of those that fit `wanted` is there.
+/// Returns the layer with the most specific pattern that satisfies `fits`, or 0 if none does.
 template <typename Fits>
 std::uint32_t closest(std::span<const std::string> layers, const Fits& fits) {
   std::uint32_t layer = 0;

@@ -11,32 +11,33 @@
 
 namespace kindred {
 
-/// Which partition a key is of. The slots are cut into Q partitions; each pattern that has a layer
-/// of its own has Q more, so layer l's partition of a slot is l * Q + the slot's. Cheap to copy;
-/// one value never changes, so any number of threads may read it.
+/// Maps keys to partitions. The slots are divided into Q partitions, which form layer 0. Each key
+/// pattern with its own replication factor adds a layer of Q more partitions, so a key in layer l
+/// belongs to partition l * Q + (the partition of its slot). Immutable, thread-safe and cheap to
+/// copy.
 class KeyPartitions {
  public:
-  /// One layer: no pattern has partitions of its own.
-  // NOLINTNEXTLINE(google-explicit-constructor): a count is all there is to know mostly
+  /// Creates a mapping with a single layer.
+  // NOLINTNEXTLINE(google-explicit-constructor): most callers have only a partition count
   KeyPartitions(std::uint32_t slot_partitions = 1) : slot_partitions_(slot_partitions) {}
   /// `layers[i]` is the pattern of layer i + 1.
   KeyPartitions(std::uint32_t slot_partitions, std::span<const std::string> layers);
 
-  /// Q.
+  /// Returns Q, the number of partitions in each layer.
   std::uint32_t slot_partitions() const { return slot_partitions_; }
   std::uint32_t layers() const {
     return layers_ == nullptr ? 1 : 1 + static_cast<std::uint32_t>(layers_->size());
   }
-  /// Of all layers.
+  /// Returns the number of partitions in all layers.
   std::uint32_t count() const { return slot_partitions_ * layers(); }
 
   PartitionIndex of(std::string_view key, SlotIndex slot) const {
     const PartitionIndex first = partition_of_slot(slot, slot_partitions_);
     return layers_ == nullptr ? first : first + slot_partitions_ * layer_of(key);
   }
-  /// 0 where no layer's pattern fits; else that of the closest.
+  /// Returns the layer with the most specific pattern that matches the key, or 0 if none matches.
   std::uint32_t layer_of(std::string_view key) const;
-  /// The layer that a layer's keys were of before it came.
+  /// Returns the layer that held the keys of `layer` before it was added.
   std::uint32_t around(std::uint32_t layer) const;
   std::uint32_t layer_of_partition(PartitionIndex partition) const {
     return partition / slot_partitions_;
@@ -53,16 +54,17 @@ class KeyPartitions {
     return slot_range(partition % slot_partitions_, slot_partitions_);
   }
 
-  /// Equal where every key is of the same partition by both, as far as the patterns tell.
+  /// Two mappings are equal if they have the same partition count and layer patterns.
   friend bool operator==(const KeyPartitions& a, const KeyPartitions& b);
 
  private:
   std::uint32_t slot_partitions_;
-  std::shared_ptr<const std::vector<std::string>> layers_;  // null: there are none
+  /// The patterns of layers 1 and above, or null if there is only layer 0.
+  std::shared_ptr<const std::vector<std::string>> layers_;
 };
 
-/// The layer (0: the first) whose partitions hold the keys of `pattern` that no closer layer's
-/// pattern fits, where `pattern` itself has none yet.
+/// Returns the most specific existing layer that covers all keys of `pattern`, or 0 by default. A
+/// new layer for the pattern would be split off from that layer.
 [[nodiscard]] std::uint32_t layer_around(std::span<const std::string> layers,
                                          std::string_view pattern);
 

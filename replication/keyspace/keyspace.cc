@@ -141,7 +141,7 @@ bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   if (std::ranges::all_of(a, is_usual) && std::ranges::all_of(b, is_usual)) {
     return false;
   }
-  // A row without numbers may stand before one that has some.
+  // Compare all keyspaces, because one with default quorums can shadow one that sets them.
   return !std::ranges::equal(a, b, [](const Keyspace& one, const Keyspace& other) {
     return one.pattern == other.pattern && one.read == other.read && one.write == other.write &&
            one.has_registers == other.has_registers;

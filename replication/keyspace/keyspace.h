@@ -11,73 +11,74 @@
 
 namespace kindred {
 
-/// What holds for the keys of a pattern; what it leaves open is as for keys without one.
+/// The settings for keys that match a pattern. Unset fields fall back to the defaults.
 struct Keyspace {
-  /// A key, or the beginning of keys and '*'. No other '*'. With its database: full_pattern().
+  /// An exact key, or a key prefix followed by '*'. It includes the database; see full_pattern().
   std::string pattern;
-  uint8_t copies = 0;  // N; 0: the cluster's, or that of the closest wider pattern that has one
-  uint8_t read = 0;    // R; 0: as configured
-  uint8_t write = 0;   // W; 0: as configured
-  /// False: SET and DEL are no register writes; they cover what a read of R copies shows, and those
-  /// at once stay side by side.
+  /// The replication factor N. With 0, it is inherited from an enclosing pattern or the cluster.
+  uint8_t copies = 0;
+  uint8_t read = 0;  // The read quorum R, or 0 for the node's default.
+  uint8_t write = 0;  // The write quorum W, or 0 for the node's default.
+  /// Whether SET and DEL are last-write-wins. If false, they replace only the versions that a read
+  /// of R replicas returns, and concurrent writes are kept as siblings.
   bool has_registers = true;
-  /// What a plain read shows of siblings: kResolverLww, kResolverSiblings, or one that the node
-  /// knows by that name.
+  /// How a plain read resolves conflicting versions (siblings): kResolverLww, kResolverSiblings or
+  /// the name of a registered resolver.
   std::string resolver = "lww";
-  uint64_t ttl_ms = 0;  // of values written without an expiry; 0: none
-  /// Keys whose names share so many first parts, between colons, lie in one slot; 0: all of them
-  /// do. Without it: as the closest wider pattern says.
+  uint64_t ttl_ms = 0;  // The TTL for values written without one, or 0 for none.
+  /// Keys that share this many leading colon-separated name parts are placed in one slot. With 0,
+  /// all matching keys share a slot. If unset, the rule of the enclosing pattern applies.
   std::optional<uint8_t> together = std::nullopt;
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
 
-/// The newest version is shown.
+/// The last-write-wins resolver: reads return the newest version.
 inline constexpr std::string_view kResolverLww = "lww";
-/// Left to the application: reads show the newest, what computes on the value is refused.
+/// Leaves conflicts to the application. Reads return the newest version, and commands that compute
+/// on a conflicted value are refused.
 inline constexpr std::string_view kResolverSiblings = "siblings";
 
-/// By pattern, none twice; each node holds the same (ClusterDocument).
+/// The keyspace table, sorted by unique pattern. It is part of the cluster configuration.
 using Keyspaces = std::vector<Keyspace>;
 
 inline constexpr std::size_t kKeyspacesMax = 256;
 inline constexpr std::size_t kPatternBytesMax = 255;
 inline constexpr std::size_t kResolverBytesMax = 64;
 inline constexpr uint8_t kTogetherPartsMax = 32;
-inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // over thirty years
+inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // About 35 years.
 
-/// Whether a table received or read from disk holds together.
+/// Validates a keyspace table that was received from a peer or read from disk.
 [[nodiscard]] bool is_valid(const Keyspaces& keyspaces);
-/// Empty, or what is wrong with the pattern, worded to follow it.
+/// Returns why a pattern is invalid, as text to follow "the pattern", or empty if it is valid.
 [[nodiscard]] std::string_view pattern_flaw(std::string_view pattern);
 
-/// Whether a pattern holds for a name, both without their database.
+/// Returns whether a pattern matches a key name. Neither has a database prefix.
 [[nodiscard]] bool fits_name(std::string_view pattern, std::string_view name);
-/// Whether a pattern holds for a full key.
+/// Returns whether a pattern matches a full key, including its database.
 [[nodiscard]] bool fits(std::string_view pattern, std::string_view key);
-/// Of two patterns that fit one key, whether the first holds for it: a key's own pattern is closer
-/// than any that also holds for others, a longer beginning than a shorter.
+/// Returns whether `pattern` is more specific than `other`. An exact key beats any prefix, and a
+/// longer prefix beats a shorter one.
 [[nodiscard]] bool is_closer(std::string_view pattern, std::string_view other);
 
-/// The one that holds for the key: its own, else that of the longest pattern. Null where there is
-/// none. Good until the table changes.
+/// Returns the most specific keyspace that matches the key, or null. The pointer is valid until the
+/// table changes.
 [[nodiscard]] const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key);
-/// The one of exactly that pattern; null where there is none.
+/// Returns the keyspace with exactly this pattern, or null.
 [[nodiscard]] const Keyspace* find_pattern(const Keyspaces& keyspaces, std::string_view pattern);
-/// Adds it, or replaces the one of its pattern. False where the table is full.
+/// Adds a keyspace or replaces the one with the same pattern. Returns false if the table is full.
 [[nodiscard]] bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace);
-/// False where there is none.
+/// Returns false if no keyspace has this pattern.
 bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern);
 
-/// The N that the table wants for the keys of `pattern`, which may not be in it: its own, else that
-/// of the closest wider one that has one, else `configured`.
+/// Returns the replication factor for `pattern`, which need not be in the table. It comes from the
+/// most specific covering keyspace that sets one, and defaults to `configured`.
 [[nodiscard]] uint32_t copies_wanted(const Keyspaces& keyspaces, std::string_view pattern,
                                      uint32_t configured);
-/// Whether all keys that `inner` fits are fitted by `outer` too.
+/// Returns whether every key that matches `inner` also matches `outer`.
 [[nodiscard]] bool is_within(std::string_view inner, std::string_view outer);
 
-/// What must be assumed of a write or a read of any key: the numbers over all keyspaces and
-/// `configured`, of keys that none says anything of.
+/// The smallest and largest quorum that any key can have, over all keyspaces and the default.
 struct QuorumRange {
   uint8_t least = 0;
   uint8_t most = 0;
@@ -85,8 +86,7 @@ struct QuorumRange {
 [[nodiscard]] QuorumRange read_range(const Keyspaces& keyspaces, uint8_t configured);
 [[nodiscard]] QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured);
 
-/// Whether requests under one table and under the other may not go together: other numbers, or
-/// other kinds of writes.
+/// Returns whether some key may have a different R, W or `registers` setting in the two tables.
 [[nodiscard]] bool quorums_differ(const Keyspaces& a, const Keyspaces& b);
 
 }  // namespace kindred

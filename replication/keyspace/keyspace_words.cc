@@ -85,7 +85,7 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
                : must_be(option, "a number of parts from 0 to " + std::to_string(kTogetherPartsMax),
                          value);
   }
-  return "'" + option + "' is none of n, r, w, registers, resolver, ttl, together";
+  return "'" + option + "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together";
 }
 
 }  // namespace

@@ -8,13 +8,13 @@
 
 namespace kindred {
 
-/// Reads a keyspace as the directive and KEYSPACE SET name it: a pattern, then any of `n N`, `r N`,
-/// `w N`, `registers on|off`, `resolver NAME`, `ttl MS`, each at most once; words in any case.
-/// `replicas`: the N of a keyspace without one. Empty, or what is wrong, and then `keyspace` is
-/// untouched.
+/// Parses the arguments of KEYSPACE SET or the `keyspace` directive: a pattern followed by any of
+/// `n N`, `r N`, `w N`, `registers on|off`, `resolver NAME`, `ttl MS` and `together PARTS`. Options
+/// are case-insensitive and may appear once. `replicas` is the default N. Returns an empty string
+/// on success; otherwise returns the error and leaves `keyspace` unchanged.
 [[nodiscard]] std::string parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
                                          Keyspace* keyspace, DatabaseId database = 0);
-/// The words that parse_keyspace() reads as this keyspace, those left out that change nothing.
+/// Formats a keyspace in the syntax of parse_keyspace(), omitting default values.
 [[nodiscard]] std::string keyspace_text(const Keyspace& keyspace);
 
 }  // namespace kindred

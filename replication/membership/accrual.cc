@@ -8,8 +8,8 @@ namespace {
 
 constexpr float kMeanGain = 0.125F;
 constexpr float kDeviationGain = 0.25F;
-constexpr double kStandardOverMeanDeviation = 1.2533;  // of a normal distribution
-constexpr double kDeviationsMax = 35;                  // beyond, a double can't tell phi apart
+constexpr double kStandardOverMeanDeviation = 1.2533;  // The ratio for a normal distribution.
+constexpr double kDeviationsMax = 35;  // Much larger values underflow the probability.
 constexpr double kStandardDeviationUsMin = 1;
 
 double phi_at_deviations(double deviations) {

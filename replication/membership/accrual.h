@@ -4,16 +4,16 @@
 
 namespace kindred {
 
-/// How long one link's answers take, and how unlikely it has become that an outstanding one still
-/// comes: phi = -log10 of that probability (Hayashibara et al. 2004, over answer times instead of
-/// heartbeats, so that it means the same however rarely a link is probed). Answer times are taken
-/// to be normally distributed; mean and deviation follow them as TCP's do (RFC 6298).
+/// A phi accrual failure detector for one peer link (Hayashibara et al. 2004). Phi is -log10 of the
+/// probability that an outstanding reply will still arrive. It models response times instead of
+/// heartbeat intervals, so it does not depend on the probe rate. Response times are assumed to be
+/// normally distributed, with mean and deviation estimated as in TCP (RFC 6298).
 class AccrualEstimator {
  public:
   void add(uint64_t answer_us);
-  /// Of an answer that has been outstanding for so long; 0 before the first answer.
+  /// Returns phi for a reply that has been outstanding for `elapsed_us`, or 0 without samples.
   double phi(uint64_t elapsed_us) const;
-  /// When an outstanding answer lies so many standard deviations above the mean.
+  /// Returns the response time that lies `deviations` standard deviations above the mean.
   uint64_t elapsed_us_at(double deviations) const;
 
  private:

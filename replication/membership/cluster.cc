@@ -15,7 +15,7 @@ bool is_valid_address(const Address& address) {
 
 bool ring_names_members_alone(const Ring& ring, const std::unordered_set<NodeId>& members) {
   return std::ranges::all_of(ring.flat_owners(), [&](NodeId owner) {
-    return owner == 0 || members.contains(owner);  // zeros fill short lists up
+    return owner == 0 || members.contains(owner);  // Short preference lists are padded with zeros.
   });
 }
 

@@ -14,9 +14,10 @@
 
 namespace kindred {
 
-/// Random 64-bit name of a cluster, in every frame.
+/// The random id of a cluster. Every peer frame carries it.
 using ClusterId = uint64_t;
-/// Random 64-bit name of a data directory: the voter (a wiped directory is another voter).
+/// The random id of a data directory. Paxos votes belong to the directory, so a wiped node counts
+/// as a different voter.
 using DirectoryId = uint64_t;
 
 struct Address {
@@ -25,31 +26,32 @@ struct Address {
   friend auto operator<=>(const Address&, const Address&) = default;
 };
 
-/// One member as committed.
+/// A member's entry in the cluster configuration.
 struct Member {
   NodeId id = 0;
   DirectoryId directory = 0;
   std::string name;
-  Address client_address;  // as announced to clients
-  Address peer_address;    // as announced to peers
+  Address client_address;  // The address announced to clients.
+  Address peer_address;  // The address announced to peers.
   std::string zone;
   uint32_t weight = 1;
-  bool is_leaving = false;  // the claim gives it nothing any more; it goes once it holds nothing
+  /// A leaving member is assigned no partitions, and is removed once it has handed off its data.
+  bool is_leaving = false;
   friend bool operator==(const Member&, const Member&) = default;
 };
 
-/// How far a partition has come on its way from the ring's owners to new ones. Writes need a quorum
-/// of both. docs/design/ring-changes.md says why a move takes these phases.
+/// The phase of a partition's move from its old replicas to new ones. In both phases a write needs
+/// a quorum of each set. See docs/design/ring-changes.md.
 enum class MovePhase : uint8_t {
-  kReadOld = 1,  // the ring's owners serve and coordinate; the new ones are being filled
-  kReadNew = 2,  // the new owners, whole now, serve and coordinate
+  kReadOld = 1,  // The old replicas serve requests while the new ones bootstrap.
+  kReadNew = 2,  // The new replicas are fully bootstrapped and serve requests.
 };
 
-/// A partition between two preference lists. The old list stands in the ring.
+/// A partition that is moving to a new preference list. The ring still holds the old list.
 struct Move {
   PartitionIndex partition = 0;
   MovePhase phase = MovePhase::kReadOld;
-  std::vector<NodeId> new_owners;  // first place first; members all, none twice
+  std::vector<NodeId> new_owners;  // Distinct members, in preference order.
   friend bool operator==(const Move&, const Move&) = default;
 };
 
@@ -58,141 +60,150 @@ enum class ChangeKind : uint8_t { kJoin = 1, kLeave, kRemove, kReplace };
 /// A change of the membership that an operator has asked for and not yet committed.
 struct StagedChange {
   ChangeKind kind = ChangeKind::kJoin;
-  NodeId node = 0;  // the member that leaves, is removed or is replaced; 0 for a join
-  Member joining;   // kJoin, kReplace: the node to come, as it wants to be listed
+  NodeId node = 0;  // The member to leave, be removed or be replaced, or 0 for a join.
+  Member joining;  // The new member, for kJoin and kReplace.
   friend bool operator==(const StagedChange&, const StagedChange&) = default;
 };
 
-/// A key that authenticates contexts; two may be live so that they can be rotated.
+/// A secret that authenticates the causal contexts given to clients. Several can be valid at once,
+/// which allows rotation.
 struct TagKey {
   uint8_t id = 0;
   std::array<uint8_t, 32> secret{};
   friend bool operator==(const TagKey&, const TagKey&) = default;
 };
 
-/// An earlier generation that a document descends from, and the last epoch of it that it knew.
+/// An earlier generation from which a cluster configuration descends, and the last epoch that it
+/// inherited from that generation.
 struct Ancestor {
   uint32_t generation = 0;
   uint64_t epoch = 0;
   friend bool operator==(const Ancestor&, const Ancestor&) = default;
 };
 
-/// What the cluster says of a user, before what a node's own configuration says of that name.
+/// A cluster-wide ACL user. It overrides a user of the same name in a node's own configuration.
 struct CommittedUser {
   std::string name;
-  std::string rules;  // that make this user of a new one; empty: there is none of that name
+  std::string rules;  // The ACL rules that define the user, or empty if it was deleted.
   friend bool operator==(const CommittedUser&, const CommittedUser&) = default;
 };
 
-/// The keys of a pattern, which have partitions of their own behind those of the others' keys.
+/// A separate set of partitions for the keys of a pattern that has its own replication factor N.
 struct Layer {
   std::string pattern;
-  /// The largest N that its lists went by since they all caught up last: as wanted, but where that
-  /// fell.
+  /// The largest N in effect since all replicas last caught up. It exceeds the configured N only
+  /// after N was lowered.
   uint8_t copies_most = 0;
-  /// The N that was wanted when the moves under way began, by which every owner catches up with
-  /// what the others hold; 0: none such are under way.
+  /// The lower N that takes effect when the current moves finish, or 0 if N is not being lowered.
+  /// During those moves every remaining replica catches up with the others.
   uint8_t falls_to = 0;
   friend bool operator==(const Layer&, const Layer&) = default;
 };
 
 struct Database {
-  uint8_t number = 0;     // by which SELECT finds it
-  Stamp flush_stamp = 0;  // what is stamped at or below it is dead
+  uint8_t number = 0;  // The index that SELECT uses.
+  Stamp flush_stamp = 0;  // Versions at or below this timestamp have been flushed.
   friend bool operator==(const Database&, const Database&) = default;
 };
 
-/// A change of keyspaces under way that gives keys other slots (docs/design/together.md).
+/// A key migration: a keyspace change in progress that moves keys to different slots. See
+/// docs/design/together.md.
 struct Regrouping {
   enum class Phase : uint8_t {
     kNone = 0,
-    kClosing,   // requests for these keys wait, until none is left at their old places
-    kCarrying,  // requests go to the new places, each once its key was carried there
+    kClosing,  // New requests for the affected keys wait until those in flight have finished.
+    kCarrying,  // Requests use the new slots, after their keys have been migrated.
   };
   Phase phase = Phase::kNone;
-  uint64_t since_epoch = 0;  // tells it from others
-  NodeId driver = 0;         // sees it through, as long as it is up
-  Keyspaces other;           // kClosing: those to come; kCarrying: those before
+  uint64_t since_epoch = 0;  // The epoch in which the migration began, which identifies it.
+  NodeId driver = 0;  // The node that drives the migration while it is up.
+  Keyspaces other;  // The new keyspaces during `kClosing`, and the old ones afterwards.
 
   bool is_under_way() const { return phase != Phase::kNone; }
   friend bool operator==(const Regrouping&, const Regrouping&) = default;
 };
 
-/// What a majority commits, as one versioned whole.
+/// The cluster configuration. A majority of the members commits each version of it by Paxos.
 struct ClusterDocument {
   ClusterId cluster_id = 0;
   uint32_t generation = 1;
   uint64_t epoch = 0;
-  uint32_t replicas = 3;  // N as founded, of keys whose keyspace has none; capped at the number of
-                          // members where it is used
+  /// The default replication factor N, fixed at cluster formation. Users of this field cap it at
+  /// the number of members.
+  uint32_t replicas = 3;
   std::vector<Member> members;
   Ring ring;
-  std::vector<Move> moves;  // by partition, each at most once
+  std::vector<Move> moves;  // Sorted by partition, with at most one move for each.
+  /// For each partition, the epoch of its last change, such as new replicas or a new move phase.
   std::vector<uint64_t>
-      epochs;  // by partition: the epoch in which its owners or phase last changed
+      epochs;
   std::vector<StagedChange> staged;
-  /// Grows whenever the document makes records dead. No database has a higher one.
+  /// Increases whenever a configuration change invalidates stored records, as FLUSHALL does. No
+  /// database has a higher flush timestamp.
   Stamp flush_stamp = 0;
-  std::vector<TagKey> tag_keys;     // the first one signs, all are accepted
-  std::vector<Ancestor> ancestors;  // oldest first; where generations were forced
+  std::vector<TagKey> tag_keys;  // The first key signs contexts, and all keys verify them.
+  std::vector<Ancestor> ancestors;  // The generations that forced removals ended, oldest first.
   Keyspaces keyspaces;
-  /// Of the ring behind its first layer, no pattern twice, at most layers_max() - 1. One stays when
-  /// its keyspace goes: its lists become those of the keys around it (docs/design/keyspaces.md).
+  /// The ring's layers after layer 0, with unique patterns and at most layers_max() - 1 entries. A
+  /// layer outlives its keyspace, and then uses the replication factor of the enclosing pattern.
+  /// See docs/design/keyspaces.md.
   std::vector<Layer> layers;
-  std::vector<CommittedUser> users;  // by name, none twice
-  /// By DatabaseId. Empty: each has its id for a number, and `flush_stamp`.
+  std::vector<CommittedUser> users;  // Sorted by unique name.
+  /// Indexed by DatabaseId. If empty, each database's number is its id and all use `flush_stamp`.
   std::vector<Database> databases;
   Regrouping regrouping;
   friend bool operator==(const ClusterDocument&, const ClusterDocument&) = default;
 
-  /// Null where there is none. Good as long as the document is neither changed nor moved.
+  /// Returns the member, or null. The pointer is valid until this object is changed or moved.
   const Member* find_member(NodeId id) const;
   const Member* find_peer_address(const Address& address) const;
-  /// Null where the partition is not moving.
+  /// Returns null if the partition is not moving.
   const Move* find_move(PartitionIndex partition) const;
-  /// Requests made under another epoch of their partition than their receiver's are refused.
+  /// Returns the partition's epoch. A replica refuses requests that carry a different one.
   uint64_t epoch_of(PartitionIndex partition) const {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
   Database database(DatabaseId id) const {
     return databases.empty() ? Database{id, flush_stamp} : databases[id];
   }
-  /// `number` < kDatabases.
+  /// Returns the id of the database with this SELECT number, which must be below kDatabases.
   DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
-  /// N of a layer's keys, as wanted: owners may be fewer, or others while they move there.
+  /// Returns a layer's configured replication factor. The actual number of replicas can differ in a
+  /// small cluster or during a move.
   uint32_t replicas_of_layer(uint32_t layer) const;
   uint32_t replicas_of(PartitionIndex partition) const {
     return layers.empty() ? replicas : replicas_of_layer(partition / ring.slot_partitions());
   }
-  /// The N that quorums of a partition are reckoned with. Where N fell, it is the one before until
-  /// the owners that are read have caught up: W of a list that was longer, or of which a member was
-  /// removed, may be fewer of the one there is.
+  /// Returns the N to use in quorum calculations. After N is lowered, this remains the old value
+  /// until the serving replicas have caught up, because an earlier write may be on fewer than W of
+  /// them.
   uint32_t replicas_met(PartitionIndex partition) const;
-  /// The most N that a copy of the partition may have missed writes of.
+  /// Returns the largest N under which a replica of the partition may have missed writes.
   uint32_t replicas_most(PartitionIndex partition) const;
-  /// The preference list that reads go to and that coordinates.
+  /// Returns the preference list of the replicas that serve reads and coordinate requests.
   std::span<const NodeId> serving_owners(PartitionIndex partition) const;
-  /// Whether the node holds a copy: as an owner of old, or as a new one.
+  /// Returns whether the node is a current replica of the partition or is becoming one.
   bool holds(PartitionIndex partition, NodeId node) const;
 };
 
 inline constexpr std::size_t kMembersMax = 1024;
-inline constexpr std::size_t kNameBytesMax = 255;  // node names, zones, hosts
+inline constexpr std::size_t kNameBytesMax = 255;  // Applies to node names, zones and hosts.
 inline constexpr std::size_t kTagKeysMax = 8;
 inline constexpr std::size_t kStagedMax = 256;
 inline constexpr std::size_t kAncestorsMax = 32;
 inline constexpr std::size_t kUsersMax = 4096;
 inline constexpr std::size_t kUserRulesBytesMax = 1 << 16;
 
-/// "host:port", an IPv6 host in brackets.
+/// Formats an address as "host:port", with an IPv6 host in brackets.
 std::string address_text(const Address& address);
-/// 16 hex digits, as ids are shown to operators.
+/// Formats an id as 16 hex digits for display.
 std::string id_text(uint64_t id);
 /// Whether names and addresses are present where they must be and within their bounds.
 bool is_valid(const Member& member);
-/// Whether a document received or read from disk holds together: bounds, unique ids and addresses,
-/// and a ring that names members alone. Tag keys and users may be missing (see DocumentOffer).
+/// Validates a configuration received from a peer or read from disk: size limits, unique ids and
+/// addresses, and a ring that lists only members. Tag keys and users may be absent (see
+/// DocumentOffer).
 bool is_valid(const ClusterDocument& document);
 
 }  // namespace kindred

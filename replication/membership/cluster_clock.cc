@@ -8,7 +8,7 @@
 namespace kindred {
 namespace {
 
-/// The mean of the two in the middle where their number is even. `values` is not empty.
+/// For an even count, returns the mean of the two middle values. `values` must not be empty.
 int64_t median(std::vector<int64_t> values) {
   std::ranges::sort(values);
   const std::size_t middle = values.size() / 2;
@@ -26,7 +26,8 @@ bool ClusterClock::end_beat(std::span<const ClockReading> readings, std::size_t 
   const bool is_heard = move_offset(readings, member_count);
   const int64_t moved_ms = std::abs(setting_.offset_ms - before_ms);
   if (is_heard || member_count < kHeardMin) {
-    // Others may not have jumped yet, and they work off what was found before no faster.
+    // A jump counts as error, because other members may not have jumped yet. The error shrinks only
+    // as fast as they can adjust their offsets.
     const int64_t jumped_ms = was_in_use && moved_ms > kSlewMsMax ? moved_ms : 0;
     error_ms_ = std::min(kErrorMsMax, std::max({farthest_median_ms(readings, member_count),
                                                 jumped_ms, error_ms_ - kSlewMsMax}));
@@ -34,16 +35,17 @@ bool ClusterClock::end_beat(std::span<const ClockReading> readings, std::size_t 
   return moved_ms != 0;
 }
 
-/// Each member goes by the median of the majority that it hears, and one of two by itself.
+/// Returns how far another member's cluster time may be from ours. Each member uses the median of
+/// whichever majority it can reach, or its own clock in a two-member cluster.
 int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
                                          std::size_t member_count) const {
   std::vector<int64_t> off_ms = {-setting_.offset_ms};
   for (const ClockReading& reading : readings) {
     const int64_t read_ms = reading.difference_ms - setting_.offset_ms;
-    // Only what is sure counts: slow answers must not keep locks.
+    // Discount the uncertainty, so that slow replies do not delay the expiry of locks.
     off_ms.push_back(read_ms - std::clamp(read_ms, -reading.unsure_ms, reading.unsure_ms));
   }
-  if (member_count < kHeardMin) {  // which may have kept an offset, as this one has
+  if (member_count < kHeardMin) {  // Two members cannot correct each other's clocks.
     return readings.empty() ? 0 : std::abs(off_ms.back());
   }
   std::ranges::sort(off_ms);
@@ -52,10 +54,10 @@ int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
   return std::max(std::abs(off_ms[outvoted]), std::abs(off_ms[off_ms.size() - 1 - outvoted]));
 }
 
-/// False where too few were heard.
+/// Moves the offset towards the median. Returns false if there are too few readings.
 bool ClusterClock::move_offset(std::span<const ClockReading> readings, std::size_t member_count) {
   const std::size_t heard = readings.size() + 1;
-  // Two of three that agree are the median, whatever the third says.
+  // If two of three clocks agree, the third cannot change the median much.
   const bool two_agree = heard == 2 && member_count == kHeardMin &&
                          std::abs(readings.front().difference_ms) <= ClockSetting::kSetMs;
   if ((heard < kHeardMin && !two_agree) || heard <= member_count / 2) {

@@ -8,23 +8,24 @@
 
 namespace kindred {
 
-/// This machine's clocks at a step, read by the driver.
+/// A reading of this machine's clocks, which the caller passes to each state machine call.
 struct LocalTime {
   uint64_t mono_us = 0;
-  uint64_t unix_ms = 0;  // wall clock, uncorrected
+  uint64_t unix_ms = 0;  // The wall clock, without the cluster offset.
 };
 
-/// What makes a machine's clocks tell the cluster's time. Any thread may use a copy.
+/// The offsets that convert local clock readings to cluster time. Any thread may use a copy.
 struct ClockSetting {
-  /// A wall clock that moves by more against the monotonic one was set.
+  /// If the wall clock shifts by more than this against the monotonic clock, it has been stepped.
   static constexpr int64_t kSetMs = 100;
-  /// No wall clock is believed beyond this (the bits a stamp has for milliseconds).
+  /// Wall clock readings are capped at this value, because timestamps have 48 bits for
+  /// milliseconds.
   static constexpr uint64_t kUnixMsMax = (uint64_t{1} << 48) - 1;
 
-  int64_t offset_ms = 0;  // the cluster clock less the wall clock
-  int64_t base_ms = 0;    // the same less the monotonic clock; 0: the wall clock alone counts
+  int64_t offset_ms = 0;  // Cluster time minus wall clock time.
+  int64_t base_ms = 0;  // Cluster time minus monotonic time, or 0 to follow the wall clock.
 
-  /// By how much the wall clock was set since this was made; 0: it was not.
+  /// Returns how far the wall clock has jumped since these offsets were computed, or 0.
   int64_t jump_ms(LocalTime now) const {
     const int64_t moved_ms = static_cast<int64_t>(std::min(now.unix_ms, kUnixMsMax)) + offset_ms -
                              static_cast<int64_t>(now.mono_us / 1000) - base_ms;
@@ -37,45 +38,46 @@ struct ClockSetting {
   }
 };
 
-/// Another member's wall clock less this machine's.
+/// Another member's wall clock time minus this machine's.
 struct ClockReading {
   int64_t difference_ms = 0;
-  int64_t unsure_ms = 0;  // it may be so much more or less: half the round trip
+  int64_t unsure_ms = 0;  // The uncertainty in either direction: half the round-trip time.
 };
 
-/// This node's reading of the cluster clock: its own wall clock plus an offset towards the median
-/// of the members it hears, itself included. Not thread-safe.
+/// This node's estimate of cluster time: its wall clock plus an offset that converges on the median
+/// clock of the reachable members, including itself. Not thread-safe.
 class ClusterClock {
  public:
-  /// How far the offset moves in one beat, once it was set at all.
+  /// The largest gradual adjustment of the offset per heartbeat.
   static constexpr int64_t kSlewMsMax = 5;
-  /// An offset that is farther off jumps. No slow answer makes a reading as wrong as that.
+  /// A larger error is corrected at once, because network delay cannot explain it.
   static constexpr int64_t kJumpMs = 1'000;
   /// Fewer clocks than this can't outvote a wrong one.
   static constexpr std::size_t kHeardMin = 3;
-  /// Clocks that are farther off are broken, and locks don't wait for them.
+  /// The cap on error_ms(), so that a broken clock cannot delay the expiry of locks for long.
   static constexpr int64_t kErrorMsMax = 5'000;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
 
-  /// `offset_ms` as kept from the last run. The first beat that may set it still jumps.
+  /// Restores the offset saved by the last run. The first measurement replaces it in one jump.
   void restore(int64_t offset_ms) { setting_ = {.offset_ms = offset_ms}; }
 
-  /// Call it before anything is done with `now`. Where others tell the time, setting this machine's
-  /// clock does not move the cluster's: the offset takes it up. Returns by how much it was set.
+  /// Absorbs a jump of the wall clock into the offset, so that cluster time does not jump, and
+  /// returns the size of the jump. Call it before using `now`. It has no effect before the first
+  /// measurement or with fewer than three members.
   int64_t follow(LocalTime now, std::size_t member_count);
 
-  /// Ends a beat of probes. `readings`: of each other member heard lately.
-  /// `member_count` includes this node. True where the offset changed. Nothing changes
-  /// while fewer than a majority, or fewer than three clocks, are heard; but two of three that
-  /// agree are enough.
+  /// Adjusts the offset at the end of a heartbeat interval, and returns whether it changed.
+  /// `readings` has one entry for each recently heard peer, and `member_count` includes this node.
+  /// An adjustment needs a majority and at least three clocks, or two clocks that agree in a
+  /// three-member cluster.
   bool end_beat(std::span<const ClockReading> readings, std::size_t member_count);
 
-  /// Whether a beat has set the offset since the start.
+  /// Whether the offset has been measured since startup.
   bool is_set() const { return is_set_; }
   const ClockSetting& setting() const { return setting_; }
   int64_t offset_ms() const { return setting_.offset_ms; }
-  /// How far the cluster clock of some member may be from this node's, as of the last beat; 0
-  /// where a majority of the machines' clocks and one more agree (docs/design/founding.md).
+  /// Returns how far another member's cluster time may be from this node's, as of the last
+  /// heartbeat. It is 0 if a majority of the clocks plus one agree. See docs/design/founding.md.
   uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
 
  private:

@@ -45,13 +45,13 @@ std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at,
   }
   if (state.clock_most_ms - state.clock_least_ms > kClocksApartMsMax) {
     finished->push_back({state.token,
-                         "ERR FLUSHALL refused: clocks or stamps of members are more than a day "
+                         "ERR FLUSHALL refused: the members' clocks or write timestamps are more than a day "
                          "apart, nothing was flushed"});
     states_.erase(at);
     return std::nullopt;
   }
   state.phase = Phase::kCommitting;
-  // A stamp in the millisecond after the highest clock is above whatever any member issues now.
+  // One millisecond past the fastest clock is above any timestamp that a member has issued.
   return Collected{at->first, std::max(state.highest + 1, stamp_at_ms(state.clock_most_ms + 1)),
                    state.databases};
 }

@@ -16,16 +16,18 @@ namespace kindred {
 
 using FlushId = uint64_t;
 
-/// The FLUSHALLs that this node coordinates. Every live member tells how high its stamps have come;
-/// a flush stamp above all of them is committed; and every live member tells that it goes by it.
-/// Members that are down, or turn down meanwhile, get it with the document. Decides only; messages
-/// and commits are Membership's. Not thread-safe.
+/// Tracks the FLUSHALL and FLUSHDB commands that this node coordinates.
+///
+/// Each live member reports its highest timestamp, a flush timestamp above all of them is
+/// committed, and each live member confirms that it has applied it. Members that are down learn of
+/// the flush from the cluster configuration later. Membership sends the messages and performs the
+/// commit. Not thread-safe.
 class Flushes {
  public:
-  /// More at a time are refused.
+  /// The maximum number of concurrent flushes.
   static constexpr std::size_t kFlushesMax = 64;
-  /// Members whose clocks are further apart are not flushed: the stamp would be far ahead of
-  /// somebody's clock for ever.
+  /// A flush is refused if the members' clocks differ by more than this, because its timestamp
+  /// would lie far in the future for some member.
   static constexpr uint64_t kClocksApartMsMax = 24ULL * 3600 * 1000;
 
   struct Finished {
@@ -33,26 +35,27 @@ class Flushes {
     std::string error;
   };
 
-  /// A stamp that is to be committed.
+  /// A flush timestamp that is ready to be committed.
   struct Collected {
     FlushId id = 0;
     Stamp flush_stamp = 0;
     DatabaseSet databases = kAllDatabases;
   };
 
-  /// `id` is new; `members` are those that are up, this node included. False where too many run
-  /// already.
+  /// Starts a flush with a new `id`. `members` lists the live members, including this node. Returns
+  /// false if too many flushes are running.
   [[nodiscard]] bool begin(FlushId id, FlushToken token, DatabaseSet databases,
                            std::vector<NodeId> members, uint64_t deadline_us);
-  /// A member's answer in the first phase. Once all have answered: what to commit; or nothing, with
-  /// the flush over and in `finished`.
+  /// Records a member's highest timestamp. After the last reply, returns the timestamp to commit,
+  /// or adds the flush to `finished` if it failed.
   std::optional<Collected> stamp_answered(FlushId id, NodeId member, Stamp highest,
                                           uint64_t cluster_ms, std::vector<Finished>* finished);
-  /// The stamp is committed, or `error` says why not. The members to ask for acknowledgements.
+  /// Records the outcome of the commit; `error` is empty on success. Returns the members that must
+  /// acknowledge the flush.
   std::vector<NodeId> committed(FlushId id, std::string_view error,
                                 std::vector<Finished>* finished);
   void acknowledged(FlushId id, NodeId member, std::vector<Finished>* finished);
-  /// Nobody waits for a member that is down. What is to be committed, now that it is left out.
+  /// Stops waiting for a member that is down. Returns the flushes that are now ready to commit.
   std::vector<Collected> member_down(NodeId member, std::vector<Finished>* finished);
   void expire(uint64_t mono_us, std::vector<Finished>* finished);
   uint64_t next_deadline_us() const;

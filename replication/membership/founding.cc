@@ -146,7 +146,7 @@ std::string Founding::flaw(const Closure& closure) const {
   for (const auto& [id, hello] : closure.nodes) {
     if (hello->sender.cluster != 0) {
       return node_text(hello->member) + " is in cluster " + id_text(hello->sender.cluster) +
-             ", asked it for the cluster's members";
+             "; waiting for its cluster configuration";
     }
     if (!announced.emplace(hello->member.peer_address, &hello->member).second || id == self_.id) {
       return "two nodes announce themselves as " + node_text(hello->member);
@@ -197,7 +197,7 @@ FoundingDecision Founding::decide_unbound(const Closure& closure) const {
   for (const auto& [id, hello] : closure.nodes) {
     const Promise& promise = hello->promised_to;
     if (promise.node != self_.id || promise.directory != self_.directory) {
-      return FoundingWait{"the promise of " + node_text(hello->member) + " is still missing"};
+      return FoundingWait{"no agreement to form the cluster yet from " + node_text(hello->member)};
     }
     ready.members.push_back(hello->member);
   }
@@ -211,24 +211,25 @@ FoundingDecision Founding::decide_bound(const Closure& closure, const Promise& p
   });
   if (held != closure.nodes.end()) {
     if (is_bound(*held->second)) {
-      return move_promise(closure);  // it never founds
+      // The holder has promised another node, so it will never form a cluster.
+      return move_promise(closure);
     }
     return FoundingWait{node_text(held->second->member) +
-                        " founds the cluster as soon as all have promised it"};
+                        " will form the cluster once all nodes have agreed"};
   }
   const Hello* at_its_place = fresh_hello(promised_to.address, mono_us);
   if (at_its_place == nullptr || at_its_place->sender.cluster != 0) {
-    return FoundingWait{"promised node " + id_text(promised_to.node) + " at " +
+    return FoundingWait{"this node agreed to join node " + id_text(promised_to.node) + " at " +
                         address_text(promised_to.address) +
-                        ", which does not answer; start it, or wipe this directory if it is gone"};
+                        ", which does not answer; start it, or wipe this node's data directory if it is permanently gone"};
   }
   if (at_its_place->member.directory == promised_to.directory) {
     return is_bound(*at_its_place)
                ? move_promise(closure)
                : FoundingWait{node_text(at_its_place->member) +
-                              " holds this node's promise but is no longer among the seeds"};
+                              ", which this node agreed to join, is no longer among the seeds"};
   }
-  return move_promise(closure);  // its directory is gone
+  return move_promise(closure);  // The holder's data directory has been replaced.
 }
 
 FoundingDecision Founding::move_promise(const Closure& closure) const {
@@ -240,8 +241,8 @@ FoundingDecision Founding::move_promise(const Closure& closure) const {
   if (closure.nodes.empty() || self_.id < closure.nodes.begin()->first) {
     return FoundingRenewal{};
   }
-  return FoundingWait{"no node may found, " + node_text(closure.nodes.begin()->second->member) +
-                      " is to start anew"};
+  return FoundingWait{"the node chosen to form the cluster is gone; " + node_text(closure.nodes.begin()->second->member) +
+                      " will restart cluster formation"};
 }
 
 }  // namespace kindred

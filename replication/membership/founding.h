@@ -11,69 +11,71 @@
 
 namespace kindred {
 
-/// Nothing to do but to wait; `reason` tells an operator for whom.
+/// The decision to keep waiting. `reason` explains the wait to the operator.
 struct FoundingWait {
   std::string reason;
 };
-/// Let another node found: to be synced before anybody hears of it.
+/// The decision to let another node form the cluster. The promise must be synced before it is sent.
 struct FoundingPromise {
   Promise promise;
 };
-/// Found a cluster of these members, this node among them.
+/// The decision to form a cluster of these members, which include this node.
 struct FoundingReady {
   std::vector<Member> members;
 };
-/// Every node of the closure is bound to a node that will never found, and this one is to undo
-/// that: become a new node in a new directory, which is safe since it holds nothing.
+/// The decision to take new node and directory ids. This breaks the deadlock in which every node
+/// has promised a node that will never form a cluster. It is safe because this node has no data.
 struct FoundingRenewal {};
 
 using FoundingDecision =
     std::variant<FoundingWait, FoundingPromise, FoundingReady, FoundingRenewal>;
 
-/// What a node's promise means for its joining a cluster.
+/// How a node's existing promise affects whether it may join a given cluster.
 enum class Bond : uint8_t {
-  kNone,       // nobody has it, or a node that will never found
-  kToCluster,  // a member of the cluster has it: no other can found it or take it in
-  kElsewhere,  // a node has it that may found another cluster, or has done so
+  kNone,  // There is no promise, or its holder will never form a cluster.
+  kToCluster,  // A member of this cluster holds the promise, so the node may join.
+  kElsewhere,  // The holder may form a different cluster, or has done so.
 };
 
-/// What a node without a cluster knows of the nodes to found one with, and what follows from it.
-/// Sends and stores nothing itself. docs/design/founding.md says why the rules are these. Not
-/// thread-safe.
+/// Decides how a node that has no cluster yet takes part in cluster formation. It tracks the seed
+/// closure: the node's seeds, their seeds, and so on. The class does no I/O and is not thread-safe.
+/// See docs/design/founding.md.
 class Founding {
  public:
-  /// What was heard longer ago is not acted on.
+  /// A Hello older than this is ignored.
   static constexpr uint64_t kFreshUsMax = 3'000'000;
   static constexpr std::size_t kAddressesMax = kMembersMax;
 
-  /// `self` as it wants to be listed; `seeds` may name it too.
+  /// `self` is this node's future member entry. `seeds` may include its own address.
   Founding(Member self, std::vector<Address> seeds);
 
   /// `address` turned out to be this node's own.
   void found_self_at(const Address& address);
-  /// Takes in what the node at `address` says of itself. Ignored where the address is no part of
-  /// the closure, or the sender's directory is known to be gone.
+  /// Records a Hello from `address`. It is ignored if the address is outside the seed closure or
+  /// the sender's data directory has been replaced.
   void heard(const Address& address, const Hello& hello, uint64_t mono_us);
-  /// The link to `address` broke: what it said is not acted on until it says it again.
+  /// Invalidates the last Hello from `address`, because the link to it broke.
   void lost(const Address& address);
-  /// The promise given, which keeps its node's address watched.
+  /// Keeps polling the node that holds this node's promise.
   void watch(const Promise& promise);
-  /// This node has become a new one.
+  /// Switches to new node and directory ids.
   void renew(NodeId node, DirectoryId directory);
 
-  /// Whom to ask: the addresses of the closure but this node's own, and of the node promised to.
+  /// Returns the addresses to poll: the other nodes of the seed closure and the promise holder.
   std::vector<Address> addresses_to_ask(uint64_t mono_us) const;
   /// This node's seeds without its own addresses.
   std::vector<Address> seeds() const;
   bool is_to_be_asked(const Address& address, uint64_t mono_us) const;
-  /// Whether a node of the closure said that it is `node`.
+  /// Returns whether the seed closure contains a node with this id.
   bool is_node_of_closure(NodeId node, uint64_t mono_us) const;
-  /// Whether a newer directory was met where this one was: what it still says is void.
+  /// Returns whether a newer directory has appeared at this directory's address. Late messages from
+  /// a superseded directory must be ignored.
   bool is_superseded(DirectoryId directory) const { return superseded_.contains(directory); }
 
-  /// What a node that gave `promised_to`, or none, is to the cluster of `document`.
+  /// Returns how the promise, which may be empty, affects joining the cluster of `document`.
   Bond bond(const ClusterDocument& document, const Promise& promised_to, uint64_t mono_us) const;
-  /// `promised_to` is synced, or none. Call while this node has no document and nothing unsynced.
+  /// Returns the next action, given this node's synced promise, if any. Call it only while the node
+  /// has no cluster configuration and no unsynced state.
   FoundingDecision decide(const Promise& promised_to, uint64_t mono_us) const;
 
  private:
@@ -83,8 +85,8 @@ class Founding {
     bool is_fresh = false;
   };
   struct Closure {
-    std::map<NodeId, const Hello*> nodes;  // other than this one
-    std::set<Address> addresses;           // as named by seeds; this node's own are left out
+    std::map<NodeId, const Hello*> nodes;  // Excludes this node.
+    std::set<Address> addresses;  // All seed addresses except this node's own.
     std::vector<Address> unheard;
     bool is_too_large = false;
   };
@@ -92,7 +94,7 @@ class Founding {
   bool is_self(const Address& address) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
-  /// Why the closure is not to be acted on; empty where it is.
+  /// Returns why cluster formation cannot proceed with these nodes, or empty if it can.
   std::string flaw(const Closure& closure) const;
   FoundingDecision decide_unbound(const Closure& closure) const;
   FoundingDecision decide_bound(const Closure& closure, const Promise& promised_to,

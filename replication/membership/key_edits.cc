@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kPhaseTaken = "ERR another node has taken this step";
+constexpr std::string_view kPhaseTaken = "ERR another node has already advanced the key migration";
 
 void list_databases(ClusterDocument* next) {
   std::vector<Database> all;
@@ -31,7 +31,7 @@ void drop_needless_list(ClusterDocument* next) {
   next->databases.clear();
 }
 
-/// A node that nobody waits for, and that has not heard of the edit, finds no quorum without it.
+/// Gives all partitions a new epoch, so that a node that missed the edit cannot reach a quorum.
 void renew_all_epochs(ClusterDocument* next) {
   next->epochs.assign(next->ring.partition_count(), next->epoch);
 }
@@ -64,7 +64,7 @@ std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& se
   const DatabaseId second = seen.database_numbered(other);
   const std::pair numbers(next->database(first).number, next->database(second).number);
   if (numbers != std::pair(one, other) && numbers != std::pair(other, one)) {
-    return "TRYAGAIN another SWAPDB came in between";
+    return "TRYAGAIN a concurrent SWAPDB changed one of these databases";
   }
   list_databases(next);
   next->databases[first].number = other;

@@ -8,27 +8,27 @@
 
 namespace kindred {
 
-// Edits of the next cluster document that say which keys there are, and where. Those that return a
-// text are as Membership::DocumentEdit: empty, or the error line without '-'.
+// Edits of the cluster configuration that flush or relocate keys. Functions that return a string
+// return it empty on success, and otherwise return the error reply without the leading '-'.
 
-/// FLUSHALL, FLUSHDB: what is stamped up to `stamp` in these databases is dead.
+/// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterDocument* next);
 
-/// SWAPDB: two databases exchange their numbers. Does nothing where that was done since `seen`, as
-/// an edit may be tried again.
+/// Implements SWAPDB by exchanging two database numbers. The swap is relative to `seen`, so
+/// retrying the edit does not undo it.
 [[nodiscard]] std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& seen,
                                          ClusterDocument* next);
 
-/// The phases of a Regrouping. One that comes for another phase, or for another `since_epoch` than
-/// the document's, is refused: several nodes may drive at once.
+/// The following functions advance a key migration. Several nodes may drive it at once, so a call
+/// fails if the configuration has a different phase or `since_epoch` than expected.
 [[nodiscard]] std::string begin_regrouping(const Keyspaces& wanted, NodeId driver,
                                            ClusterDocument* next);
 [[nodiscard]] std::string give_up_regrouping(uint64_t since_epoch, ClusterDocument* next);
 [[nodiscard]] std::string begin_carrying(uint64_t since_epoch, ClusterDocument* next);
-/// What lies at the old places is dead from here on.
+/// Ends the migration and invalidates the records that remain in the old slots.
 [[nodiscard]] std::string end_regrouping(uint64_t since_epoch, ClusterDocument* next);
 
 inline constexpr std::string_view kRegroupingUnderWay =
-    "TRYAGAIN keys are being moved for a keyspace's TOGETHER; ask again when that is done";
+    "TRYAGAIN keys are being moved after a KEYSPACE TOGETHER change; retry when that finishes";
 
 }  // namespace kindred

@@ -6,7 +6,7 @@
 namespace kindred {
 namespace {
 
-constexpr uint8_t kWholeFlag = 1;  // on the wire, so it never changes its meaning
+constexpr uint8_t kWholeFlag = 1;  // This value is part of the wire format.
 
 }  // namespace
 
@@ -162,7 +162,7 @@ std::string_view Liveness::why_down(NodeId member) const {
   const SwimPeer* peer = swim_ ? swim_->find(member) : nullptr;
   return peer == nullptr || peer->link == LinkState::kDown
              ? "it stopped answering"
-             : "the others say that it answers nobody";
+             : "other members report it as unresponsive";
 }
 
 std::size_t Liveness::up_count() const {

@@ -18,30 +18,31 @@ struct MemberView {
   NodeId id = 0;
   Address peer_address;
   bool is_up = false;
-  bool is_whole = false;          // as it said last
-  uint64_t ping_sent_ms = 0;      // unix ms of the oldest unanswered probe, 0: none
-  uint64_t pong_received_ms = 0;  // unix ms of the last answer, 0: none yet
-  uint64_t answered_us = 0;       // when that was on the clock of LocalTime::mono_us
-  Rumour word;                    // the highest heard about it
-  double phi = 0;                 // of the oldest unanswered probe, at the last step
+  /// Whether the member last reported all its replicas as fully bootstrapped.
+  bool is_whole = false;
+  uint64_t ping_sent_ms = 0;  // The Unix time of the oldest unanswered probe, or 0 for none.
+  uint64_t pong_received_ms = 0;  // The Unix time of the last reply, or 0 for none.
+  uint64_t answered_us = 0;  // The monotonic time of the last reply.
+  Rumour word;  // The latest gossip about the member.
+  double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
 };
 
-/// Who of the cluster's members is up, in this node's own opinion: Swim, with what each member's
-/// answers tell besides: its clock, and when it was heard. Not thread-safe.
+/// This node's view of which members are up. It wraps the SWIM failure detector, and also records
+/// each member's clock and last reply time. Not thread-safe.
 class Liveness {
  public:
   static constexpr uint64_t kNever = Swim::kNever;
-  /// An answer that took longer says nothing about its sender's clock.
+  /// A slower reply is too imprecise to use as a clock reading.
   static constexpr uint64_t kReadingUsMax = 1'500'000;
 
-  /// Watches all members but `self`. New ones are down, and asked by look_at(); what is known of
-  /// the others stays. `prng_seed` counts the first time.
+  /// Monitors all members except `self`. New members start as down, and existing ones keep their
+  /// state. Only the first call uses `prng_seed`.
   void set_members(const ClusterDocument& document, NodeId self, uint64_t prng_seed);
-  /// Whether all copies of this node are whole; the others are told.
+  /// Sets the gossiped flag that says whether all local replicas are fully bootstrapped.
   void set_whole(bool is_whole);
 
-  /// Steps; what is to be sent and who turned up or down is added to `effects`. Nothing happens
-  /// before set_members(). `gossip` is a watched member's.
+  /// The following calls append outgoing messages and status changes to `effects`. They do nothing
+  /// before set_members(). `gossip` must come from a monitored member.
   void receive(const Gossip& gossip, LocalTime now, SwimEffects* effects);
   void look_at(NodeId member, LocalTime now, SwimEffects* effects);
   /// See Swim::expect().
@@ -52,19 +53,18 @@ class Liveness {
   /// See Swim::clear_gossip().
   void clear_gossip();
 
-  /// Wall clock of each member that is up and has answered since it turned up, less ours.
+  /// Returns the clock difference of each live member that has replied since it came up.
   std::vector<ClockReading> clock_readings() const;
-  /// This machine's wall clock was set by so much.
+  /// Corrects the readings after this machine's wall clock jumped by `jump_ms`.
   void note_clock_jump(int64_t jump_ms);
-  /// Whether each other member has told its clock or can't be reached, so that waiting brings no
-  /// more.
+  /// Returns whether every other member has either reported its clock or is unreachable.
   bool has_heard_clocks() const;
-  /// In the order of the document. Good until the next step.
+  /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> views() const { return views_; }
   const MemberView* find(NodeId member) const;
-  /// Why a member turned down whose link did not break, in words for a log.
+  /// Returns log text that explains why a member is down although its link did not break.
   std::string_view why_down(NodeId member) const;
-  /// Members up, this node included.
+  /// Returns the number of live members, including this node.
   std::size_t up_count() const;
   /// This node's own incarnation; 0 before set_members().
   uint64_t incarnation() const { return swim_ ? swim_->incarnation() : 0; }
@@ -78,7 +78,7 @@ class Liveness {
   std::optional<Swim> swim_;
   bool is_whole_ = false;
   std::vector<MemberView> views_;
-  std::vector<std::optional<ClockReading>> clock_readings_;  // beside views_
+  std::vector<std::optional<ClockReading>> clock_readings_;  // Parallel to `views_`.
 };
 
 }  // namespace kindred

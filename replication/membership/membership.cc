@@ -30,7 +30,7 @@ void Membership::start(NodeRecord record, LocalTime now) {
     return;
   }
   if (!config_.name.empty()) {
-    record_.name = config_.name;  // synced with the next record, the config has it until then
+    record_.name = config_.name;  // The name is persisted with the next record write.
   }
   if (record_.document != nullptr) {
     resume_member(now);
@@ -138,7 +138,7 @@ void Membership::tick(LocalTime now) {
   if (!is_running()) {
     return;
   }
-  expire_sent_joins(now);  // a node may have become a member without the answer
+  expire_sent_joins(now);  // A node can become a member without receiving the JoinReply.
   if (is_founding()) {
     if (next_beat_us_ <= now.mono_us) {
       founding_beat(now);

@@ -25,155 +25,158 @@
 namespace kindred {
 
 struct MembershipConfig {
-  std::string name;  // empty: a random one, kept in the node record
+  std::string name;  // If empty, a random name is generated and saved in the node record.
   Address client_address;
   Address peer_address;
   std::string zone = "default";
   uint32_t weight = 1;
-  std::vector<Address> seeds;      // at most kSeedsMax; may name this node too
-  uint32_t partition_count = 256;  // Q and N, used by the node that founds
+  std::vector<Address> seeds;  // At most kSeedsMax addresses, possibly including our own.
+  /// The partition count and `replicas` apply only if this node forms the cluster.
+  uint32_t partition_count = 256;
   uint32_t replicas = 3;
-  uint32_t read_quorum = 2;            // R, see set_read_quorum()
-  uint32_t request_timeout_ms = 1000;  // of a FLUSHALL or a ring change
-  Keyspaces keyspaces;                 // used by the node that founds
-  bool auto_join = true;  // a node that finds a cluster among its seeds joins it without more ado
+  uint32_t read_quorum = 2;  // See Membership::set_read_quorum().
+  uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
+  Keyspaces keyspaces;  // The initial keyspaces, if this node forms the cluster.
+  bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
 };
 
 /// A ring change as an operator asks for it.
 struct RingChange {
   ChangeKind kind = ChangeKind::kJoin;
-  /// The member meant: name, peer address or id; empty: this one. For a join the peer address of
-  /// the waiting node, or, asked for at the waiting node, of a member.
+  /// The name, peer address or id of the affected member, or empty for this node. For a join, it is
+  /// the peer address of the other party: the waiting node, or a member if the command runs on the
+  /// waiting node.
   std::string node;
-  std::string replacement;  // kReplace: the waiting node's peer address
-  bool now = false;         // committed at once, without what is staged; else staged
-  bool force = false;       // kRemove: at once, alone, in a new generation
+  std::string replacement;  // For kReplace, the peer address of the new node.
+  bool now = false;  // Whether to commit this change by itself instead of staging it.
+  bool force = false;  // For kRemove, whether to bypass the majority by starting a new generation.
 };
 
 struct MembershipMetrics {
-  uint64_t foreign_messages = 0;   // of nodes of other clusters
-  uint64_t rejected_messages = 0;  // malformed, or not the sender's to send
+  uint64_t foreign_messages = 0;  // Messages from nodes of other clusters.
+  uint64_t rejected_messages = 0;  // Malformed or unauthorized messages.
 };
 
-/// One node's part in its cluster: founds it together with the nodes that its seeds name, or joins
-/// it; keeps the cluster document, votes on the next one, proposes what operators ask for, what
-/// waiting nodes need and the advances of moves; tells who is up, keeps the cluster clock and
-/// coordinates FLUSHALL.
-/// A plain state machine: every method that takes a time is a step; what it decides comes out
-/// through MembershipPorts. Not thread-safe, one thread steps it; steps don't nest.
+/// Manages one node's cluster membership. It forms or joins a cluster through the seeds, stores the
+/// cluster configuration, and proposes and votes on changes to it. It also detects failed members,
+/// maintains the cluster clock and coordinates FLUSHALL.
+///
+/// This is a state machine without I/O. Each method that takes the time is one step, and all
+/// effects go through MembershipPorts. It is neither thread-safe nor reentrant.
 class Membership {
  public:
   static constexpr uint64_t kBeatUs = 500'000;
   /// How long a node that has started waits for the clocks of others; see knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;
-  /// A beat comes so much earlier where this node is awake anyway.
+  /// A heartbeat may run this much early if the node is awake anyway.
   static constexpr uint64_t kBeatEarlyUsMax = kBeatUs / 2;
 
   /// `ports` outlives the machine.
   Membership(MembershipConfig config, MembershipPorts& ports);
 
-  /// The first step. `record` as the directory holds it, or an empty one.
+  /// Must be called first, with the record from the data directory or an empty one.
   void start(NodeRecord record, LocalTime now);
   /// `from` is where answers to this message can be sent.
   void receive(const Address& from, const MembershipMessage& message, LocalTime now);
-  /// TCP's opinion of the link to a peer address: it connected; it was reset, refused or closed.
+  /// These report that the TCP link to a peer connected, or was reset, refused or closed.
   void link_up(const Address& address, LocalTime now);
   void link_down(const Address& address, LocalTime now);
-  /// The record handed over with `token` is synced, and so are those before it.
+  /// Reports that the node record written with `token`, and all earlier ones, are synced.
   void persisted(PersistToken token, LocalTime now);
   void stamp_collected(StampToken token, Stamp highest, LocalTime now);
-  /// Whether all copies of this node are whole; told to the other members, and kept over restarts.
-  /// Not to be called before the copies' state is known.
+  /// Sets whether all local replicas are fully bootstrapped. The flag is gossiped and persisted. Do
+  /// not call this before the state of the replicas is known.
   void set_whole(bool is_whole, LocalTime now);
-  /// How far the shards of this node have come with the document; told to the driver of moves. The
-  /// shards of a driver that never calls this count as having done all at once.
+  /// Reports how far the local shards have applied the configuration, for the member that drives
+  /// partition moves. If this is never called, the shards are assumed to be up to date.
   void set_progress(MemberProgress progress, LocalTime now);
-  /// R as this node goes by it from now on, where no keyspace says otherwise; told to the driver of
-  /// moves, as it decides how many old owners may not have heard of a move's end.
+  /// Sets this node's default read quorum. The member that drives partition moves uses it to decide
+  /// how many old replicas must know of a move before it can finish.
   void set_read_quorum(uint32_t read_quorum, LocalTime now);
-  /// A ring change; MembershipPorts::change_done() brings the outcome, perhaps within the call. It
-  /// is over when the change is committed, or staged; partitions move after that.
+  /// Requests a ring change. MembershipPorts::change_done() reports the outcome, possibly during
+  /// this call, once the change is committed or staged. Partitions move afterwards.
   void request_change(ChangeToken token, const RingChange& change, LocalTime now);
-  /// Commits, or drops, all that is staged. Else as request_change().
+  /// These commit or discard all staged changes, and report the outcome like request_change().
   void commit_staged(ChangeToken token, LocalTime now);
   void clear_staged(ChangeToken token, LocalTime now);
-  /// A change of what the document says beside the ring, keyspaces and users for one: `edit` alters
-  /// the next document, or returns an error line without '-' and changes nothing. It may be called
-  /// several times, each time with what is committed by then. The outcome comes as that of
+  /// An edit of the cluster configuration other than a ring change, such as a keyspace or user. It
+  /// modifies its argument, or leaves it unchanged and returns an error reply without the '-'. It
+  /// may be retried on a newer configuration. request_edit() reports the outcome like
   /// request_change().
   using DocumentEdit = std::function<std::string(ClusterDocument*)>;
   void request_edit(ChangeToken token, DocumentEdit edit, LocalTime now);
-  /// Forgets what was said about the members and keeps what this node has seen itself: for an
-  /// operator who finds gossip gone wrong. See Swim::clear_gossip().
+  /// Discards gossip about other members but keeps this node's own observations. Operators use it
+  /// to recover from bad gossip. See Swim::clear_gossip().
   void clear_gossip();
-  /// A member goes by a newer document than this node: asks it for that.
+  /// Requests the cluster configuration from a member that has a newer one.
   void want_document(NodeId from, LocalTime now);
-  /// FLUSHALL, FLUSHDB; MembershipPorts::flush_done() brings the outcome, perhaps within the call.
+  /// Starts a FLUSHALL or FLUSHDB. MembershipPorts::flush_done() reports the outcome, possibly
+  /// during this call.
   void request_flush(FlushToken token, LocalTime now, DatabaseSet databases = kAllDatabases);
   /// Call at next_deadline_us() or later; more calls do no harm.
   void tick(LocalTime now);
-  /// On the clock of LocalTime::mono_us; Liveness::kNever where nothing is due. While nothing goes
-  /// wrong, there are two or three deadlines in kBeatUs.
+  /// Returns the monotonic time at which tick() is due, or Liveness::kNever. A healthy cluster has
+  /// two or three deadlines per heartbeat interval.
   uint64_t next_deadline_us() const;
 
-  /// 0 before start().
+  /// Returns this node's id, or 0 before start().
   NodeId self() const { return record_.node_id; }
   const NodeRecord& record() const { return record_; }
-  /// As installed last; null before the node is a member.
+  /// Returns the installed cluster configuration, or null if the node is not a member yet.
   std::shared_ptr<const ClusterDocument> document() const { return document_; }
-  /// The other members, in the order of the document. Good until the next step.
+  /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return document_ ? liveness_.up_count() : 0; }
   uint64_t cluster_ms(LocalTime now) const { return clock_.setting().cluster_ms(now); }
   const ClockSetting& clock_setting() const { return clock_.setting(); }
   uint32_t clock_error_ms() const { return clock_.error_ms(); }
   int64_t clock_offset_ms() const { return clock_.offset_ms(); }
-  /// Whether cluster_ms() is the cluster's time, so that this node may serve clients: a lifetime
-  /// that it reckoned before could be off by its own clock's error. It is once a majority's clocks
-  /// were heard. Where that takes longer than kTimeAwaitedUs the offset kept from the last run has
-  /// to do, and at once where the members are too few to outvote a wrong clock. Once true it stays
-  /// so.
+  /// Returns whether the cluster clock is synchronized. The node must not serve clients earlier,
+  /// because it could compute wrong expiry times. This becomes true permanently once a majority has
+  /// reported its clocks. The node falls back to its saved offset after kTimeAwaitedUs, or
+  /// immediately if there are fewer than three members.
   bool knows_time() const { return knows_time_; }
-  /// Nodes that were heard lately and wait to be taken in. Good until the next step.
+  /// Returns the recently seen nodes that are waiting to join.
   std::vector<Member> waiting_nodes() const;
-  /// What the members told of their progress, as far as this node is told.
+  /// Returns the progress reports that this node has received from members.
   const Progress& progress() const { return progress_; }
-  /// Why this node is no member yet; empty once it is. Good until the next step.
+  /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
   std::string_view waiting_reason() const { return waiting_reason_; }
   const MembershipMetrics& metrics() const { return metrics_; }
   SwimMetrics gossip_metrics() const { return liveness_.metrics(); }
-  /// This node's own word about itself.
+  /// Returns this node's SWIM incarnation number.
   uint64_t incarnation() const { return liveness_.incarnation(); }
 
  private:
   enum class Phase {
-    kNew,              // before start()
-    kStoringIdentity,  // fresh ids are being synced, nobody has heard of them
+    kNew,  // start() has not been called.
+    kStoringIdentity,  // New ids are being synced and have not been announced.
     kFounding,
     kStoringPromise,
     kStoringDocument,
     kMember,
-    kLeaving,  // no member any more; that is being synced
+    kLeaving,  // The node has left the cluster and is syncing that fact.
     kFailed,
   };
   enum class Storing { kDetails, kIdentity, kPromise, kFirstDocument, kDocument, kVote, kGone };
   struct PendingRecord {
     Storing what = Storing::kDetails;
     std::shared_ptr<const ClusterDocument> document;
-    Address vote_to;  // kVote: an empty host is this node itself
+    Address vote_to;  // The recipient of a vote. An empty host means this node.
     std::optional<MembershipMessage> vote;
-    std::string why;  // kGone
+    std::string why;  // For kGone, the reason for leaving.
     bool starts_anew = false;
-    bool is_to_spread = false;  // kDocument: nobody else has it
+    bool is_to_spread = false;  // Whether to broadcast the configuration once it is synced.
   };
-  /// What this node wants the next document to say.
+  /// A change that this node wants to include in the next cluster configuration.
   struct Wish {
-    std::function<std::string(ClusterDocument*)> apply;  // empty, or an error line and no change
+    /// Applies the change and returns an empty string, or changes nothing and returns an error.
+    std::function<std::string(ClusterDocument*)> apply;
     std::function<void(std::string_view error, uint64_t epoch)> done;
     uint64_t deadline_us = 0;
     bool is_proposed = false;
   };
-  /// A join or replacement whose waiting node has not been heard yet.
+  /// A join or replacement that is waiting for the new node's Hello.
   struct Lookup {
     ChangeToken token = 0;
     RingChange change;
@@ -183,7 +186,7 @@ class Membership {
     Member member;
     Joining joining = Joining::kBound;
     uint64_t heard_us = 0;
-    uint64_t due_us = 0;  // when it is taken in, where it joins at once
+    uint64_t due_us = 0;  // The time at which to admit the node, if it uses auto-join.
   };
   struct Readmission {
     DirectoryId directory = 0;
@@ -199,8 +202,9 @@ class Membership {
     uint64_t deadline_us = 0;
   };
   struct PendingStamp {
-    bool is_barrier = false;  // an acknowledgement waits until the shards know the flush stamp
-    Address from;             // an empty host: this node itself
+    /// If true, the query only confirms that all shards have applied the flush timestamp.
+    bool is_barrier = false;
+    Address from;  // The requester. An empty host means this node.
     FlushId flush_id = 0;
   };
   static constexpr std::size_t kPendingStampsMax = 1024;
@@ -273,10 +277,10 @@ class Membership {
   void end_clock_beat(LocalTime now);
   void note_offset(LocalTime now);
   void await_time(LocalTime now);
-  /// Sends what a step of the liveness wants sent, and takes note of who turned up or down;
-  /// `why_down`: else the liveness says why.
+  /// Sends the failure detector's messages and handles its status changes. A non-empty `why_down`
+  /// overrides the logged reason for a member going down.
   void follow(const SwimEffects& effects, LocalTime now, std::string_view why_down = {});
-  /// How a log names a member that is watched.
+  /// Formats a monitored member's name and address for the log.
   std::string label_of(NodeId member) const;
   void turned_up(NodeId member, LocalTime now);
   void turned_down(NodeId member, std::string_view why, LocalTime now);
@@ -287,7 +291,8 @@ class Membership {
   bool may_vote(const Address& from, const Sender& sender, DocumentNumber instance, LocalTime now);
   void vote(const Address& to, MembershipMessage answer);
   void finish_later(LocalTime now);
-  /// Proposes what is wanted; where nothing is and it `finishes`, what this node accepted.
+  /// Proposes the pending changes. If there are none and `finishes` is set, it proposes the
+  /// configuration that this node has accepted, to complete an abandoned proposal.
   void propose(LocalTime now, bool finishes = false);
   void send_proposal();
   void give_proposal_up();
@@ -340,10 +345,10 @@ class Membership {
   MembershipPorts& ports_;
   MembershipMetrics metrics_;
   Phase phase_ = Phase::kNew;
-  NodeRecord record_;  // as handed to persist() last
+  NodeRecord record_;  // The latest node record, which may not be synced yet.
   Promise synced_promise_;
   std::shared_ptr<const ClusterDocument> document_;
-  DocumentVersion version_;  // of document_
+  DocumentVersion version_;  // The version of `document_`.
   PersistToken last_persist_token_ = 0;
   std::map<PersistToken, PendingRecord> pending_records_;
   uint64_t next_beat_us_ = 0;
@@ -352,31 +357,34 @@ class Membership {
   std::string waiting_reason_;
   uint64_t waiting_logged_us_ = 0;
 
-  ClusterId cluster_seen_ = 0;  // of a seed, while this node waits to be taken in
-  DocumentNumber newest_seen_;  // of that cluster
+  ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
+  DocumentNumber newest_seen_;  // The newest configuration seen from that cluster.
   bool may_join_ = false;
   bool is_bound_elsewhere_ = false;
-  std::map<uint64_t, SentJoin> sent_joins_;  // by request
+  std::map<uint64_t, SentJoin> sent_joins_;  // Keyed by request id.
 
   std::optional<Proposer> proposer_;
   std::shared_ptr<const ClusterDocument> own_proposal_;
-  bool is_own_sent_ = false;            // so it may be chosen, whatever becomes of proposer_
-  uint64_t attempts_ = 0;               // in the present instance
-  uint64_t highest_ballot_number_ = 0;  // met in the present instance
+  /// Whether `own_proposal_` was sent for acceptance. If so, it may be chosen even if we give up.
+  bool is_own_sent_ = false;
+  uint64_t attempts_ = 0;  // The number of proposals made in the current Paxos instance.
+  uint64_t highest_ballot_number_ = 0;  // The highest seen in the current Paxos instance.
   uint64_t resend_us_ = Liveness::kNever;
   uint64_t resend_pause_us_ = 0;
-  uint64_t propose_from_us_ = 0;  // not before
+  uint64_t propose_from_us_ = 0;  // The earliest time for the next proposal.
   uint64_t advance_due_us_ = Liveness::kNever;
-  uint64_t finish_us_ = Liveness::kNever;  // an accepted document that is not installed yet
+  /// The time at which to re-propose a configuration that was accepted but not installed.
+  uint64_t finish_us_ = Liveness::kNever;
   std::vector<Wish> wishes_;
   std::vector<Lookup> lookups_;
   std::map<NodeId, Newcomer> newcomers_;
   std::map<NodeId, Readmission> readmissions_;
-  uint64_t admit_again_us_ = 0;  // not before
+  uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.
   MemberProgress own_progress_;
   bool is_progress_told_ = false;
   uint64_t progress_told_us_ = 0;
-  uint64_t progress_due_us_ = Liveness::kNever;  // where own_progress_ is not reported yet
+  /// The time at which to send a deferred progress report.
+  uint64_t progress_due_us_ = Liveness::kNever;
   Progress progress_;
 
   Liveness liveness_;
@@ -387,7 +395,8 @@ class Membership {
   bool is_error_large_ = false;
   bool knows_time_ = false;
   uint64_t time_awaited_until_us_ = 0;
-  std::set<Address> unchecked_seeds_;  // no members; may turn out to be of another cluster
+  /// Seeds that are not members and may belong to a different cluster.
+  std::set<Address> unchecked_seeds_;
   uint64_t seeds_checked_until_us_ = 0;
   uint64_t foreign_answered_us_ = 0;
   uint64_t document_asked_us_ = 0;

@@ -4,12 +4,12 @@
 
 #include "replication/membership/membership.h"
 
-// What operators ask for, from the request to its place in a document.
+// Turns operator commands into changes of the cluster configuration.
 
 namespace kindred {
 namespace {
 
-/// "host:port", an IPv6 host in brackets; nothing where it is not that.
+/// Parses "host:port", with an IPv6 host in brackets. Returns nothing if the text is malformed.
 std::optional<Address> parse_address(std::string_view text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos || colon == 0) {
@@ -47,7 +47,7 @@ std::string member_names(const ClusterDocument& document) {
   return names;
 }
 
-/// The change with its members found in `document`; else the error line.
+/// Looks up the member that the change names and fills in `staged`. Returns an error, or empty.
 std::string resolve(const RingChange& change, NodeId self, const ClusterDocument& document,
                     StagedChange* staged) {
   staged->kind = change.kind;
@@ -57,7 +57,7 @@ std::string resolve(const RingChange& change, NodeId self, const ClusterDocument
   const Member* member =
       change.node.empty() ? document.find_member(self) : find_named(document, change.node);
   if (member == nullptr) {
-    return "ERR no member, or more than one, is called '" + change.node + "'; members are " +
+    return "ERR unknown or ambiguous member '" + change.node + "'; members are " +
            member_names(document);
   }
   staged->node = member->id;
@@ -115,7 +115,7 @@ void Membership::request_edit(ChangeToken token, DocumentEdit edit, LocalTime no
       }
     }
     if (error.empty() && quorums_differ(before, next->keyspaces)) {
-      // A node that has not heard of it takes part in no quorum under other numbers.
+      // New epochs keep nodes that still use the old settings out of all quorums.
       next->epochs.assign(next->ring.partition_count(), next->epoch);
     }
     return error;
@@ -158,7 +158,8 @@ void Membership::wish(Wish wish, LocalTime now) {
   }
 }
 
-// The waiting node may not have been heard yet: it is greeted, and its answer goes on from here.
+// Finds the waiting node that a change names. If it is unknown, this sends it a Hello and runs
+// again when it replies.
 void Membership::look_up(const Lookup& lookup, LocalTime now) {
   const std::string& wanted = newcomer_of(lookup.change);
   if (const Newcomer* newcomer = find_newcomer(wanted);
@@ -198,13 +199,13 @@ void Membership::ask_to_join(ChangeToken token, const RingChange& change, LocalT
   if (change.kind != ChangeKind::kJoin) {
     ports_.change_done(token,
                        "ERR this node is not a member of a cluster yet; RING JOIN "
-                       "host:peerport of a member lets it join",
+                       "host:peerport, with the address of a member, adds it to one",
                        0);
   } else if (!address) {
-    ports_.change_done(token, "ERR '" + change.node + "' is no host:peerport of a member", 0);
+    ports_.change_done(token, "ERR '" + change.node + "' is not a valid address; expected a member's host:peerport", 0);
   } else if (!is_founding() || !may_join_) {
     ports_.change_done(
-        token, "ERR no member of a cluster answers among this node's seeds: " + waiting_reason_, 0);
+        token, "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);
   } else {
     const uint64_t id = ports_.random();
     const uint64_t timeout_us = uint64_t{config_.request_timeout_ms} * 1000;
@@ -223,8 +224,8 @@ void Membership::on(const Address& from, const JoinRequest& request, LocalTime n
     return;
   }
   if (is_member() && request.cluster != document_->cluster_id) {
-    reply("ERR this is a member of cluster " + id_text(document_->cluster_id) +
-              ", but that node waits to join cluster " + id_text(request.cluster),
+    reply("ERR the contacted node is a member of cluster " + id_text(document_->cluster_id) +
+              ", but the joining node's seeds belong to cluster " + id_text(request.cluster),
           0);
     return;
   }
@@ -264,16 +265,17 @@ uint64_t Membership::next_sent_join_us() const {
   return next;
 }
 
-// Alone, in a generation of its own: what others commit meanwhile in theirs is given up. Numbers of
-// generations leap at random, so that two such removals make two generations.
+// Removes a member without a vote by starting a new generation, which overrides anything that
+// others commit in the old one. The generation number grows by a random amount, so that concurrent
+// forced removals get different generations.
 void Membership::force_removal(ChangeToken token, const RingChange& change, LocalTime now) {
   constexpr uint32_t kLeapMax = 1 << 16;
   StagedChange removal;
   std::string error = resolve(change, record_.node_id, *document_, &removal);
   if (error.empty() && change.kind != ChangeKind::kRemove) {
-    error = "ERR FORCE goes with RING REMOVE alone";
+    error = "ERR FORCE is only valid with RING REMOVE";
   } else if (error.empty() && removal.node == record_.node_id) {
-    error = "ERR a node can't remove itself by force; ask another member";
+    error = "ERR a node can't remove itself by force; run the command on another member";
   } else if (error.empty() && record_.document != document_) {
     error = "TRYAGAIN another ring change is being stored";
   }
@@ -298,7 +300,7 @@ void Membership::force_removal(ChangeToken token, const RingChange& change, Loca
   Wish forced;
   forced.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
   forced.is_proposed = true;
-  forced.apply = [](ClusterDocument*) { return std::string("ERR a later document came first"); };
+  forced.apply = [](ClusterDocument*) { return std::string("ERR the cluster configuration changed during this command; check RING STATUS and retry"); };
   wishes_.push_back(with_token(token, std::move(forced)));
   own_proposal_ = next;
   store_document(std::move(next), true);
@@ -325,7 +327,7 @@ std::shared_ptr<const ClusterDocument> Membership::compose(LocalTime now) {
   return next;
 }
 
-// A wish that can't be granted, or is granted by the document as it stands, is over.
+// Applies the pending changes to `next`. Those that fail or need no commit complete immediately.
 void Membership::apply_wishes(ClusterDocument* next) {
   const ClusterDocument unchanged = *next;
   std::vector<std::pair<Wish, std::string>> over;
@@ -373,7 +375,7 @@ void Membership::expire_changes(LocalTime now) {
     }
     const bool is_unknown = at->is_proposed && is_own_sent_;
     if (at->is_proposed && !is_own_sent_) {
-      give_proposal_up();  // nothing of it was to be accepted: it will not come to be
+      give_proposal_up();  // No Accept was sent, so the change can never take effect.
     }
     late.emplace_back(std::move(*at), is_unknown);
     at = wishes_.erase(at);
@@ -390,7 +392,7 @@ void Membership::expire_changes(LocalTime now) {
     ports_.change_done(
         lookup.token,
         bound != nullptr ? "ERR " + wanted +
-                               " waits to found a cluster with other nodes; start "
+                               " is waiting to form a different cluster; start "
                                "it with an empty directory and a member of this cluster as its seed"
                          : "ERR no waiting node answers at " + wanted +
                                "; start it with a member of this cluster as its seed",

@@ -3,14 +3,15 @@
 
 #include "replication/membership/membership.h"
 
-// What members do for the cluster unasked: take waiting nodes in, readmit wiped ones, and, as the
-// driver, take moving partitions to their next phase.
+// Automatic configuration changes: admitting new nodes, readmitting wiped ones and advancing
+// partition moves. Moves are advanced by the driver, which is the live member with the lowest id.
 
 namespace kindred {
 namespace {
 
-constexpr uint64_t kGatherUs = 1'000'000;  // waiting nodes go in together
-constexpr uint64_t kSpreadUs = 200'000;    // so that not all members propose the same at once
+constexpr uint64_t kGatherUs = 1'000'000;  // Joins within this time are committed as a batch.
+// Random jitter that keeps members from proposing the same change simultaneously.
+constexpr uint64_t kSpreadUs = 200'000;
 constexpr uint64_t kAdmitAgainUs = 1'000'000;
 constexpr uint64_t kProgressGatherUs = 100'000;
 constexpr uint64_t kNewcomerKeptUs = 5'000'000;
@@ -31,8 +32,8 @@ NodeId Membership::driver() const {
   return lowest;
 }
 
-// Copies get whole one after the other, thousands of them where there are that many partitions:
-// those of a while are told together, each report says all.
+// Reports are rate-limited, because thousands of replicas may finish bootstrapping in quick
+// succession. Each report holds the complete state.
 void Membership::set_progress(MemberProgress progress, LocalTime now) {
   is_progress_told_ = true;
   progress.read_quorum = own_progress_.read_quorum;
@@ -91,7 +92,7 @@ void Membership::on(const Address& /*from*/, const ProgressReport& report, Local
   }
 }
 
-// Not at once: partitions that get ready one after the other share epochs.
+// Advances the moves that are ready, after a short delay that lets many of them share one commit.
 void Membership::apply_advances(LocalTime now, ClusterDocument* next) const {
   if (!needs_advance() || driver() != record_.node_id) {
     return;
@@ -109,7 +110,7 @@ void Membership::apply_advances(LocalTime now, ClusterDocument* next) const {
   }
 }
 
-// What this node was started with is what its members entry says.
+// Updates this node's member entry from its startup settings.
 void Membership::refresh_self(ClusterDocument* next) const {
   const auto self = std::ranges::find(next->members, record_.node_id, &Member::id);
   if (self != next->members.end()) {
@@ -162,8 +163,8 @@ std::vector<Member> Membership::waiting_nodes() const {
   return members;
 }
 
-// The member speaks from another directory than the listed one: that one is lost, or an older one
-// came back. It votes again once a document lists it.
+// Schedules a readmission if a member uses a different data directory than the configuration lists,
+// as happens after a wipe or restore. The member cannot vote until it is readmitted.
 void Membership::note_directory(NodeId member, DirectoryId directory, LocalTime now) {
   const Member* listed = document_->find_member(member);
   if (listed == nullptr || listed->directory == directory) {
@@ -184,7 +185,7 @@ void Membership::admit(LocalTime now, ClusterDocument* next) const {
     if (is_due && newcomer.joining == Joining::kAtOnce) {
       const std::string error = apply_change({ChangeKind::kJoin, 0, newcomer.member}, false, next);
       if (!error.empty()) {
-        ports_.log(LogLevel::kWarning, "Can't take in the node at " +
+        ports_.log(LogLevel::kWarning, "Could not admit the node at " +
                                            address_text(newcomer.member.peer_address) + ": " +
                                            error);
       }

@@ -70,7 +70,7 @@ void Membership::on(const Address& /*from*/, const FlushAck& ack, LocalTime /*no
 
 void Membership::collect_stamp(PendingStamp pending) {
   if (pending_stamps_.size() >= kPendingStampsMax) {
-    pending_stamps_.erase(pending_stamps_.begin());  // its asker gives up by itself
+    pending_stamps_.erase(pending_stamps_.begin());  // The dropped query's requester times out.
   }
   const StampToken token = ++last_stamp_token_;
   pending_stamps_.emplace(token, std::move(pending));
@@ -121,7 +121,8 @@ void Membership::take_stamp_answer(FlushId id, NodeId member, Stamp highest, uin
 void Membership::commit_flush(const Flushes::Collected& collected, LocalTime now) {
   Wish flush;
   flush.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  // Above the flush's own stamp where that of another database was committed first.
+  // The timestamp that members must reach. It can exceed this flush's own timestamp if a flush of
+  // another database commits first.
   const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
   flush.apply = [collected, awaited](ClusterDocument* next) -> std::string {
     flush_databases(collected.databases, collected.flush_stamp, next);
@@ -148,7 +149,8 @@ void Membership::flush_committed(FlushId id, Stamp flush_stamp, std::string_view
   }
 }
 
-// Answered behind the document in the shards' mailboxes.
+// Acknowledges a flush once all shards have applied it. The timestamp query serves as a barrier,
+// because it follows the new configuration in each shard's mailbox.
 void Membership::await_flush(const AwaitedFlush& awaited) {
   if (document_->flush_stamp >= awaited.flush_stamp) {
     collect_stamp({true, awaited.from, awaited.id});

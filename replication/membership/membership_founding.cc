@@ -53,12 +53,12 @@ void Membership::begin_identity() {
 void Membership::resume_member(LocalTime now) {
   const Member* self = record_.document->find_member(record_.node_id);
   if (!is_valid(*record_.document) || record_.document->tag_keys.empty() || self == nullptr) {
-    fail("the node record does not hold together: its cluster document is not this node's");
+    fail("the node record is inconsistent: its cluster configuration is invalid or does not list this node");
     return;
   }
   if (self->peer_address != config_.peer_address) {
     fail("cluster " + id_text(record_.document->cluster_id) + " knows this node as " +
-         address_text(self->peer_address) + ", but it is to announce itself as " +
+         address_text(self->peer_address) + ", but it is configured to announce " +
          address_text(config_.peer_address) +
          "; a member's address cannot change in this release, so set announce-host and "
          "announce-peer-port (or bind and peer-port) back");
@@ -104,7 +104,7 @@ void Membership::say_hello(const Address& to, const Address& dialed, bool is_rep
 
 void Membership::decide_founding(LocalTime now) {
   if (phase_ != Phase::kFounding) {
-    return;  // one thing at a time: decisions rest on what is synced
+    return;  // Decisions must be based on synced state, so wait for the pending write.
   }
   FoundingDecision decision = founding_->decide(synced_promise_, now.mono_us);
   if (const auto* wait = std::get_if<FoundingWait>(&decision)) {
@@ -117,7 +117,7 @@ void Membership::decide_founding(LocalTime now) {
     found(std::move(ready->members));
   } else {
     ports_.log(LogLevel::kNotice,
-               "No node may found any more: all are bound to one that is gone. Starting anew");
+               "The node chosen to form the cluster is gone; restarting cluster formation with a new node id");
     begin_identity();
   }
 }
@@ -151,10 +151,10 @@ void Membership::found(std::vector<Member> members) {
   document->tag_keys.push_back(random_tag_key(ports_));
   document->keyspaces = config_.keyspaces;
   if (const std::string error = add_layers(document.get()); !error.empty()) {
-    return fail("this node's keyspaces can't be those of a cluster: " + error);
+    return fail("cannot form a cluster with the configured keyspaces: " + error);
   }
   start_moves(document.get());
-  ports_.log(LogLevel::kNotice, "Founding cluster " + id_text(document->cluster_id) + " of " +
+  ports_.log(LogLevel::kNotice, "Forming cluster " + id_text(document->cluster_id) + " of " +
                                     std::to_string(document->members.size()) + " members");
   const Member& listed = *document->find_member(record_.node_id);
   adopt(document, listed);
@@ -165,7 +165,7 @@ void Membership::hear_while_founding(const Address& from, const Hello& hello, Lo
     say_hello(from, hello.dialed, true);
   }
   if (!is_founding()) {
-    return;  // the document is being stored
+    return;  // The first cluster configuration is being stored.
   }
   founding_->heard(hello.member.peer_address, hello, now.mono_us);
   if (hello.is_reply && hello.dialed != hello.member.peer_address) {
@@ -181,7 +181,7 @@ void Membership::offered_while_founding(const Address& from, const DocumentOffer
   }
   const ClusterDocument& document = *offer.document;
   if (document.cluster_id == cluster_seen_ && number_of(document) < newest_seen_) {
-    return;  // who held its address in a document of the past is a member no more
+    return;  // An outdated configuration may list a former member at this node's address.
   }
   if (const Member* listed = document.find_peer_address(config_.peer_address)) {
     if (document.tag_keys.empty()) {
@@ -197,8 +197,8 @@ void Membership::offered_while_founding(const Address& from, const DocumentOffer
   }
 }
 
-// Before any member hears that this node lets itself be taken in, it is bound to one of them, as it
-// would be to a founder: no change of seeds can then bring it into a second cluster.
+// The node syncs a promise to one member before it offers to join. This prevents it from joining a
+// second cluster, even if its seeds change.
 void Membership::wait_to_join(const Address& from, const DocumentOffer& offer, LocalTime now) {
   const ClusterDocument& document = *offer.document;
   if (cluster_seen_ != 0 && cluster_seen_ != document.cluster_id) {
@@ -210,7 +210,7 @@ void Membership::wait_to_join(const Address& from, const DocumentOffer& offer, L
       cluster_seen_ == 0 ? number_of(document) : std::max(newest_seen_, number_of(document));
   cluster_seen_ = document.cluster_id;
   if (phase_ != Phase::kFounding) {
-    return;  // another promise is being stored
+    return;  // Another promise is being stored.
   }
   const Bond bond = founding_->bond(document, synced_promise_, now.mono_us);
   is_bound_elsewhere_ = bond == Bond::kElsewhere;
@@ -227,17 +227,17 @@ void Membership::wait_to_join(const Address& from, const DocumentOffer& offer, L
 
 std::string Membership::joining_reason() const {
   if (is_bound_elsewhere_) {
-    return "node " + id_text(synced_promise_.node) + " at " +
-           address_text(synced_promise_.address) + " has this node's promise, so cluster " +
+    return "this node already agreed to join node " + id_text(synced_promise_.node) + " at " +
+           address_text(synced_promise_.address) + ", so cluster " +
            id_text(cluster_seen_) +
-           " can't take it in yet; wipe this directory if that node is gone for ever";
+           " cannot admit it yet; wipe this node's data directory if that node is permanently gone";
   }
   const std::string own = address_text(config_.peer_address);
-  return config_.auto_join ? "cluster " + id_text(cluster_seen_) + " is to take this node in"
-                           : "auto-join is off; RING JOIN " + own + " at a member of cluster " +
+  return config_.auto_join ? "cluster " + id_text(cluster_seen_) + " has not admitted this node yet"
+                           : "auto-join is off; run RING JOIN " + own + " on a member of cluster " +
                                  id_text(cluster_seen_) +
-                                 ", or RING JOIN host:peerport of a "
-                                 "member here, lets it join";
+                                 ", or run RING JOIN on this node with a "
+                                 "member's host:peerport";
 }
 
 void Membership::adopt(const std::shared_ptr<const ClusterDocument>& document,
@@ -245,8 +245,8 @@ void Membership::adopt(const std::shared_ptr<const ClusterDocument>& document,
   if (listed.id != record_.node_id || listed.directory != record_.directory_id) {
     ports_.log(LogLevel::kWarning, "Cluster " + id_text(document->cluster_id) +
                                        " lists this node as member " + id_text(listed.id) +
-                                       " with another data directory, which is lost: taking its "
-                                       "place with copies to be filled");
+                                       " with a different data directory; rejoining as that "
+                                       "member and bootstrapping its replicas from peers");
     record_.node_id = listed.id;
     record_.name = config_.name.empty() ? listed.name : config_.name;
     record_.copies_filling = true;

@@ -24,7 +24,7 @@ DocumentNumber document_number_of(const DocumentVersion& version) {
   return {version.generation, version.epoch};
 }
 
-/// Whether `later`, of another generation, grew from `ours` or from what came after it.
+/// Returns whether `later`, from another generation, descends from `ours` or a successor of it.
 bool descends_from(const ClusterDocument& later, const ClusterDocument& ours) {
   return std::ranges::any_of(later.ancestors, [&](const Ancestor& ancestor) {
     return ancestor.generation == ours.generation && ancestor.epoch >= ours.epoch;
@@ -56,7 +56,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
       fail("another process at " + address_text(hello.member.peer_address) +
            " runs on a copy of this node's data directory; a directory belongs to one node");
     } else if (hello.is_reply) {
-      ++metrics_.rejected_messages;  // sent by us to somebody who sent it back: proves nothing
+      ++metrics_.rejected_messages;  // Ignore a reflection of our own reply.
     } else if (is_founding()) {
       founding_->found_self_at(hello.dialed);
       decide_founding(now);
@@ -104,10 +104,12 @@ void Membership::on(const Address& from, const DocumentOffer& offer, LocalTime n
 void Membership::offered_as_member(const Address& from, const DocumentOffer& offer, LocalTime now) {
   const ClusterDocument& offered = *offer.document;
   if (offered.cluster_id == document_->cluster_id) {
-    // From members alone; one that came later proves it by a key that only members have.
+    // Accept configurations only from members. A sender that joined recently proves its membership
+    // with a tag key, which only members have.
     const bool lists_this = offered.find_member(record_.node_id) != nullptr;
     const bool has_key = lists_this && share_tag_key(offered, *document_);
-    // Who has no vote yet may have taken a place in a document whose members are all gone by now.
+    // A node that cannot vote yet may hold an outdated configuration whose members have all been
+    // replaced, so it also trusts other nodes at their addresses.
     const bool knows_sender = liveness_.find(offer.sender.node) != nullptr ||
                               (!is_voter() && document_->find_peer_address(from) != nullptr);
     if (lists_this ? !has_key : !knows_sender) {
@@ -120,7 +122,7 @@ void Membership::offered_as_member(const Address& from, const DocumentOffer& off
   if (offered.find_peer_address(config_.peer_address) != nullptr) {
     fail("two clusters list this node's address " + address_text(config_.peer_address) +
          ": cluster " + id_text(document_->cluster_id) + ", whose data this directory holds, and " +
-         id_text(offered.cluster_id) + ", met at " + address_text(from) +
+         id_text(offered.cluster_id) + ", found at " + address_text(from) +
          "; stop one of them and wipe its directories");
     return;
   }
@@ -138,7 +140,7 @@ void Membership::on(const Address& from, const DocumentRequest& request, LocalTi
 void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   if (!is_member()) {
     if (gossip.message.kind == SwimKind::kPing) {
-      say_hello(from, from, false);  // so that the member hands its document over
+      say_hello(from, from, false);  // The member responds with its cluster configuration.
     }
     return;
   }
@@ -147,14 +149,14 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     return;
   }
   if (liveness_.find(gossip.sender.node) == nullptr) {
-    // One of the two has missed a document: it came, or it went.
+    // The sender has joined or left, and one of us has missed that change.
     compare_version(from, gossip.version, now);
     if (document_number_of(gossip.version) < kindred::number_of(*document_)) {
       offer_document(from, false);
     }
     return;
   }
-  // What was long on its way may be of the directory that a document has replaced since.
+  // Ignore older gossip here, because it may come from a directory that was since replaced.
   if (document_number_of(gossip.version) >= kindred::number_of(*document_)) {
     note_directory(gossip.sender.node, gossip.sender.directory, now);
   }
@@ -190,7 +192,7 @@ void Membership::answer_foreign(const Address& from, LocalTime now) {
   foreign_answered_us_ = now.mono_us;
   ports_.log(LogLevel::kWarning,
              "Refused a message from a member of another cluster at " + address_text(from));
-  offer_document(from, false);  // it must learn if its address is listed here
+  offer_document(from, false);  // The sender must find out if our cluster lists its address too.
 }
 
 void Membership::take_document(std::shared_ptr<const ClusterDocument> offered) {
@@ -205,17 +207,17 @@ void Membership::take_document(std::shared_ptr<const ClusterDocument> offered) {
     empty.directory_id = ports_.random();
     empty.name = record_.name;
     leave(std::move(empty), false,
-          "This node is no member of cluster " + id_text(offered->cluster_id) + " since epoch " +
-              std::to_string(offered->epoch) + ": its directory may start anew, as an empty node");
+          "This node was removed from cluster " + id_text(offered->cluster_id) + " as of epoch " +
+              std::to_string(offered->epoch) + "; if restarted, it will erase its data and start as a new node");
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
-    // Its directory has never voted in that generation, so it may.
+    // Keep the directory id, which is safe because it has never voted in the new generation.
     NodeRecord empty = record_;
     empty.document = std::move(offered);
     empty.acceptor = {};
     empty.copies_filling = true;
     leave(std::move(empty), true,
-          "Another part of cluster " + id_text(document_->cluster_id) +
-              " went on by force without what this node committed: starting anew, empty");
+          "A forced removal in cluster " + id_text(document_->cluster_id) +
+              " overrode this node's cluster configuration; erasing local data and restarting");
   } else if (listed->peer_address != config_.peer_address) {
     ++metrics_.rejected_messages;
   } else {
@@ -228,7 +230,7 @@ void Membership::store_document(std::shared_ptr<const ClusterDocument> document,
   give_proposal_up();
   const Member& listed = *document->find_member(record_.node_id);
   if (listed.directory != record_.directory_id && is_voter()) {
-    // Another directory had this node's place meanwhile, and was trusted with writes.
+    // Another directory has acted as this member and may have acknowledged writes that we lack.
     record_.copies_filling = true;
   }
   record_.document = document;
@@ -240,7 +242,7 @@ void Membership::store_document(std::shared_ptr<const ClusterDocument> document,
   persist(std::move(pending));
 }
 
-// Synced first: a node that went must not come back as the member that it was.
+// Syncs the new record before exiting, so that the node cannot restart with its old membership.
 void Membership::leave(NodeRecord empty, bool starts_anew, std::string why) {
   give_proposal_up();
   phase_ = Phase::kLeaving;
@@ -321,7 +323,7 @@ void Membership::log_epoch(const ClusterDocument& before) const {
     } else if (member.is_leaving && !known->is_leaving) {
       text += ", " + member.name + " leaves";
     } else if (member.directory != known->directory) {
-      text += ", " + member.name + " has another directory";
+      text += ", " + member.name + " has a new data directory";
     }
   }
   for (const Member& member : before.members) {
@@ -330,7 +332,7 @@ void Membership::log_epoch(const ClusterDocument& before) const {
     }
   }
   text += ": " + std::to_string(document_->members.size()) + " members, " +
-          std::to_string(document_->moves.size()) + " partitions move";
+          std::to_string(document_->moves.size()) + " partitions moving";
   ports_.log(LogLevel::kNotice, text);
 }
 
@@ -363,7 +365,8 @@ void Membership::member_beat(LocalTime now) {
   check_seeds(now);
 }
 
-// The first reading does not wait for a beat's end where nobody is left to hear.
+// Updates knows_time(). The clock is set without waiting for a heartbeat once all reachable members
+// have reported theirs.
 void Membership::await_time(LocalTime now) {
   if (knows_time_) {
     return;
@@ -389,14 +392,14 @@ void Membership::end_clock_beat(LocalTime now) {
   if (clock_.end_beat(liveness_.clock_readings(), document_->members.size())) {
     note_offset(now);
   }
-  follow_wall_clock(now);  // it may be set for the first time
+  follow_wall_clock(now);  // The offset may just have been set for the first time.
   if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
     is_error_large_ = is_large;
     ports_.log(
         is_large ? LogLevel::kWarning : LogLevel::kNotice,
         is_large
             ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
-                  " ms, so locks are free twice that much after their end; run NTP on all machines"
+                  " ms, so expired locks (SET NX) stay held for twice that long; run NTP on all machines"
             : "The members' clocks agree again");
   }
 }
@@ -464,7 +467,7 @@ void Membership::turned_down(NodeId member, std::string_view why, LocalTime now)
   for (const Flushes::Collected& each : collected) {
     commit_flush(each, now);
   }
-  report_progress(now);  // the driver may be another one now
+  report_progress(now);  // A different member may drive partition moves now.
 }
 
 }  // namespace kindred

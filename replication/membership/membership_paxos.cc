@@ -4,7 +4,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/membership/membership.h"
 
-// Voting on the next document, and proposing one. docs/design/ring-changes.md says by what rules.
+// Paxos proposals and votes for the next cluster configuration. See docs/design/ring-changes.md.
 
 namespace kindred {
 namespace {
@@ -13,8 +13,8 @@ constexpr uint64_t kResendUs = 100'000;
 constexpr uint64_t kResendUsMax = 1'000'000;
 constexpr uint64_t kPauseUs = 20'000;
 constexpr uint64_t kPauseUsMax = 2'000'000;
-/// A document that was accepted is proposed again by who accepted it, unless a later one is
-/// installed by then; up to twice that late, so that they don't get into each other's way.
+/// An acceptor re-proposes an accepted configuration that is not installed within this time. Random
+/// jitter of up to the same length avoids competing proposals.
 constexpr uint64_t kFinishUs = 2'000'000;
 
 }  // namespace
@@ -43,7 +43,7 @@ bool Membership::may_vote(const Address& from, const Sender& sender, DocumentNum
     ask_for_document(from, now);
     return false;
   }
-  // While a later document is being stored, the instance is over.
+  // If a newer configuration is being stored, this instance has already been decided.
   return is_voter() && is_listed_directory(sender) && record_.document == document_;
 }
 
@@ -77,8 +77,8 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
     return;
   }
   const ClusterDocument& document = *accept.document;
-  // Clocks were compared before a flush stamp is proposed, this node's included: one that is far
-  // ahead was made up.
+  // The members' clocks are compared before a flush is proposed, so a flush timestamp far in the
+  // future must be invalid.
   const bool is_stamp_sound =
       document.flush_stamp == document_->flush_stamp ||
       stamp_unix_ms(document.flush_stamp) <= cluster_ms(now) + 2 * Flushes::kClocksApartMsMax;
@@ -95,7 +95,8 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
   finish_later(now);
 }
 
-// Its proposer may be gone, also where it was chosen: who leaves proposes its own end.
+// Schedules a re-proposal of the accepted configuration, because its proposer may be gone. For
+// example, a leaving member proposes its own removal and exits once that is chosen.
 void Membership::finish_later(LocalTime now) {
   const Acceptor& acceptor = record_.acceptor;
   const bool is_open =
@@ -120,15 +121,15 @@ void Membership::on(const Address& /*from*/, const Prepared& prepared, LocalTime
       proposer_->prepared(voter, prepared.ballot, prepared.accepted, prepared.document);
   if (!has_majority) {
     if (voter.node == record_.node_id) {
-      // Only now that its own promise is synced does anybody hear of the ballot: so a restart can't
-      // use it for another document.
+      // Announce the ballot only after our own promise is synced, so that a restart cannot reuse it
+      // for a different configuration.
       send_proposal();
     }
     return;
   }
   is_own_sent_ = is_own_sent_ || proposer_->document() == own_proposal_;
   if (!record_.acceptor.accept(proposer_->instance(), proposer_->ballot(), proposer_->document())) {
-    give_proposal_up();  // promised to somebody else meanwhile
+    give_proposal_up();  // This node has since promised a higher ballot.
     return;
   }
   send_proposal();
@@ -154,7 +155,7 @@ void Membership::on(const Address& /*from*/, const Refused& refused, LocalTime n
   highest_ballot_number_ = std::max(highest_ballot_number_, refused.promised.number);
   if (proposer_ && refused.ballot == proposer_->ballot()) {
     give_proposal_up();
-    // Longer with each attempt, so that one of two proposers gets through.
+    // Back off exponentially, so that one of two competing proposers succeeds.
     const uint64_t pause_us = std::min(kPauseUs << std::min<uint64_t>(attempts_, 8), kPauseUsMax);
     propose_from_us_ = now.mono_us + kPauseUs + ports_.random() % pause_us;
   }
@@ -181,7 +182,7 @@ void Membership::propose(LocalTime now, bool finishes) {
   }
   const Ballot ballot{highest_ballot_number_ + 1, record_.node_id};
   if (!acceptor.prepare(instance, ballot)) {
-    return;  // never: the number is above all that it promised
+    return;  // Unreachable, because the ballot exceeds every earlier promise.
   }
   ++attempts_;
   proposer_.emplace(*document_, ballot, own_proposal_);

@@ -17,15 +17,15 @@ namespace kindred {
 
 inline constexpr std::size_t kSeedsMax = 64;
 
-/// Who sent a message. In front of every one.
+/// Identifies the sender at the start of every membership message.
 struct Sender {
   NodeId node = 0;
   DirectoryId directory = 0;
-  ClusterId cluster = 0;  // 0: in none yet
+  ClusterId cluster = 0;  // The sender's cluster, or 0 if it has none yet.
   friend bool operator==(const Sender&, const Sender&) = default;
 };
 
-/// How far a node's document has come. Ordered as documents supersede each other.
+/// The version of a node's cluster configuration. Generation and then epoch determine the newer.
 struct DocumentVersion {
   uint32_t generation = 0;
   uint64_t epoch = 0;
@@ -34,30 +34,31 @@ struct DocumentVersion {
   friend bool operator==(const DocumentVersion&, const DocumentVersion&) = default;
 };
 
-/// Whether a node without a cluster lets itself be taken into one.
+/// Whether a node without a cluster is willing to join one.
 enum class Joining : uint8_t {
-  kBound = 0,      // no: it saw no cluster yet, or may be a founding member of another one
-  kOnRequest = 1,  // when an operator asks for it
+  kBound = 0,  // The node has found no cluster yet, or is promised to a different one.
+  kOnRequest = 1,  // The node joins when an operator runs RING JOIN.
   kAtOnce = 2,
 };
 
-/// Introduces a node to another, before and while founding, and while it waits to be taken in.
+/// Introduces a node to a peer during cluster formation and while it waits to join.
 struct Hello {
   Sender sender;
   bool is_reply = false;
-  Address dialed;  // where the asker sent its Hello; a reply repeats it, so that aliases are known
-  Member member;   // the sender as it wants to be listed
+  Address dialed;  // The address that the Hello was sent to. Replies echo it to reveal aliases.
+  Member member;  // The sender's proposed member entry.
   std::vector<Address> seeds;
   Promise promised_to;
   Joining joining = Joining::kBound;
-  ClusterId joining_cluster = 0;  // the only one that may take it in
+  ClusterId joining_cluster = 0;  // The only cluster that may admit the sender.
   friend bool operator==(const Hello&, const Hello&) = default;
 };
 
-/// Hands a document over. To a node that is no member the tag keys are left out.
+/// Carries a cluster configuration. Tag keys and users are omitted if the recipient is not a
+/// member.
 struct DocumentOffer {
   Sender sender;
-  std::shared_ptr<const ClusterDocument> document;  // never null
+  std::shared_ptr<const ClusterDocument> document;  // Never null.
 };
 
 struct DocumentRequest {
@@ -65,16 +66,16 @@ struct DocumentRequest {
   friend bool operator==(const DocumentRequest&, const DocumentRequest&) = default;
 };
 
-/// A probe, its answer, or other words on who is up; and what every member tells on the side.
+/// A SWIM failure detection message, with the sender's clock and configuration version attached.
 struct Gossip {
   Sender sender;
-  uint64_t unix_ms = 0;  // the sender's wall clock, uncorrected
+  uint64_t unix_ms = 0;  // The sender's wall clock, without the cluster offset.
   DocumentVersion version;
   SwimMessage message;
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 
-/// FLUSHALL, first phase: asks how high a member's stamps have come.
+/// The first phase of a flush, which requests a member's highest timestamp.
 struct StampQuery {
   Sender sender;
   uint64_t flush_id = 0;
@@ -89,7 +90,7 @@ struct StampAnswer {
   friend bool operator==(const StampAnswer&, const StampAnswer&) = default;
 };
 
-/// FLUSHALL, second phase: the stamp is committed; asks the receiver to tell once it goes by it.
+/// The second phase of a flush, which asks a member to confirm the committed flush timestamp.
 struct Flush {
   Sender sender;
   uint64_t flush_id = 0;
@@ -97,7 +98,8 @@ struct Flush {
   friend bool operator==(const Flush&, const Flush&) = default;
 };
 
-/// The sender has installed a document with the flush stamp, and all its shards stamp above it.
+/// Confirms that the sender has installed the flush timestamp and that all its shards now issue
+/// higher timestamps.
 struct FlushAck {
   Sender sender;
   uint64_t flush_id = 0;
@@ -112,24 +114,24 @@ struct Prepare {
   friend bool operator==(const Prepare&, const Prepare&) = default;
 };
 
-/// The sender promised, synced, and tells what it had accepted.
+/// The reply to Prepare. The sender has synced its promise and reports any accepted proposal.
 struct Prepared {
   Sender sender;
   DocumentNumber instance;
   Ballot ballot;
-  Ballot accepted;                                  // none: nothing
-  std::shared_ptr<const ClusterDocument> document;  // null: nothing
+  Ballot accepted;  // The ballot of the accepted proposal, if any.
+  std::shared_ptr<const ClusterDocument> document;  // The accepted proposal, or null.
 };
 
-/// Paxos, second phase: asks a voter to accept the document.
+/// Paxos, second phase: asks a voter to accept the proposed configuration.
 struct Accept {
   Sender sender;
   DocumentNumber instance;
   Ballot ballot;
-  std::shared_ptr<const ClusterDocument> document;  // never null
+  std::shared_ptr<const ClusterDocument> document;  // Never null.
 };
 
-/// The sender accepted the ballot's document, synced.
+/// The reply to Accept. The sender has accepted the proposal and synced it.
 struct Accepted {
   Sender sender;
   DocumentNumber instance;
@@ -146,27 +148,28 @@ struct Refused {
   friend bool operator==(const Refused&, const Refused&) = default;
 };
 
-/// Tells the driver how far the sender has come, while partitions move or members leave.
+/// Reports the sender's progress to the member that drives partition moves. It is sent while
+/// partitions are moving or members are leaving.
 struct ProgressReport {
   Sender sender;
   MemberProgress progress;
   friend bool operator==(const ProgressReport&, const ProgressReport&) = default;
 };
 
-/// A waiting node asks a member to have it taken in, as its operator told it.
+/// Asks a member to admit the sender. It is sent when RING JOIN runs on a waiting node.
 struct JoinRequest {
   Sender sender;
   uint64_t request_id = 0;
-  ClusterId cluster = 0;  // that it waits for
+  ClusterId cluster = 0;  // The cluster that the sender wants to join.
   Member member;
-  bool now = false;  // committed at once, else staged
+  bool now = false;  // Whether to commit the join immediately instead of staging it.
   friend bool operator==(const JoinRequest&, const JoinRequest&) = default;
 };
 
 struct JoinReply {
   Sender sender;
   uint64_t request_id = 0;
-  std::string error;  // an error line, or empty
+  std::string error;  // The error reply, or empty on success.
   uint64_t epoch = 0;
   friend bool operator==(const JoinReply&, const JoinReply&) = default;
 };

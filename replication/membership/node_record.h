@@ -9,29 +9,30 @@
 
 namespace kindred {
 
-/// "I let this directory found, and no other", or, of a member: "I let its cluster take me in, and
-/// no other". The address tells later whether that directory is gone.
+/// A node's promise to join only the cluster that the named node forms or already belongs to. The
+/// address is used later to check whether that node's data directory still exists.
 struct Promise {
   NodeId node = 0;
   DirectoryId directory = 0;
   Address address;
-  ClusterId cluster = 0;  // of the member
+  ClusterId cluster = 0;  // The named node's cluster, if it already has one.
 
   bool is_none() const { return node == 0; }
   friend bool operator==(const Promise&, const Promise&) = default;
 };
 
-/// What a node keeps of itself in its data directory, written and synced as one whole.
+/// A node's persistent identity and membership state. It is written atomically and synced.
 struct NodeRecord {
-  NodeId node_id = 0;  // 0: an empty directory
+  NodeId node_id = 0;  // The id is 0 in a new data directory.
   DirectoryId directory_id = 0;
   std::string name;
-  Promise promised_to;  // given to another node; never to itself
+  Promise promised_to;  // The promise given to another node, if any.
   std::shared_ptr<const ClusterDocument> document;
   int64_t clock_offset_ms = 0;
-  bool copies_filling = false;  // this member's copies were lost and are not whole yet
-  Acceptor acceptor;            // in the instance after `document`
-  bool data_is_void = false;  // the engine's data is of a cluster that this node left: to be erased
+  bool copies_filling = false;  // Whether the local replicas lost data and are still bootstrapping.
+  Acceptor acceptor;  // The Paxos state for the next configuration.
+  /// Whether the stored data belongs to a former membership and must be erased.
+  bool data_is_void = false;
 };
 
 }  // namespace kindred

@@ -59,7 +59,7 @@ bool Proposer::prepared(Voter voter, Ballot ballot, Ballot accepted,
   if (is_accepting_ || ballot != ballot_ || !voters_.contains(voter)) {
     return false;
   }
-  // It may have been chosen already; whoever has the highest ballot is sure to propose the same.
+  // Adopt the accepted proposal with the highest ballot, because it may already have been chosen.
   if (document != nullptr && accepted > highest_accepted_ &&
       !KINDRED_BUG(accepted_document_ignored)) {
     highest_accepted_ = accepted;

@@ -23,7 +23,8 @@ struct Ballot {
   friend auto operator<=>(const Ballot&, const Ballot&) = default;
 };
 
-/// Names an instance: the document that it chooses. Ordered as documents supersede each other.
+/// Identifies a version of the cluster configuration and the Paxos instance that chooses it. Newer
+/// versions compare greater.
 struct DocumentNumber {
   uint32_t generation = 0;
   uint64_t epoch = 0;
@@ -34,7 +35,7 @@ DocumentNumber number_of(const ClusterDocument& document);
 /// The instance that the members of `document` vote in.
 DocumentNumber number_after(const ClusterDocument& document);
 
-/// A directory that votes in the instance after the document that lists it.
+/// A member and its data directory. The voters listed in one configuration choose the next.
 struct Voter {
   NodeId node = 0;
   DirectoryId directory = 0;
@@ -46,35 +47,34 @@ struct Voter {
 struct Acceptor {
   DocumentNumber instance;
   Ballot promised;
-  Ballot accepted;                                  // none: nothing accepted
-  std::shared_ptr<const ClusterDocument> document;  // the accepted one
+  Ballot accepted;  // The ballot of the accepted proposal, if any.
+  std::shared_ptr<const ClusterDocument> document;  // The accepted proposal, or null.
 
   friend bool operator==(const Acceptor&, const Acceptor&) = default;
 
-  /// Promises to accept nothing below `ballot`; false, and nothing changes, where a higher one was
-  /// promised. The same ballot may be promised again. What an earlier instance left is forgotten:
-  /// to be asked only by members of the document before `asked`, while this node holds it.
+  /// Promises to accept nothing below `ballot`. Returns false if a higher ballot was promised;
+  /// repeating a ballot is allowed. State from another instance is discarded, so call this only if
+  /// `asked` directly follows the installed configuration and the proposer is a member.
   [[nodiscard]] bool prepare(DocumentNumber asked, Ballot ballot);
-  /// Accepts `proposed` under `ballot`; false, and nothing changes, where a higher ballot was
-  /// promised.
+  /// Accepts `proposed`. Returns false without any change if a higher ballot was promised.
   [[nodiscard]] bool accept(DocumentNumber asked, Ballot ballot,
                             std::shared_ptr<const ClusterDocument> proposed);
 };
 
-/// One attempt to have a document chosen in one instance. Sends nothing itself: the caller sends
-/// Prepare to all voters, and Accept to all once a majority has promised. Not thread-safe.
+/// One attempt to get a configuration chosen in a Paxos instance. The caller sends Prepare to all
+/// voters, and then Accept once a majority has promised. Not thread-safe.
 class Proposer {
  public:
-  /// `before` is the document whose members vote; `own`, the document after it, is proposed unless
-  /// another may have been chosen already.
+  /// The members of `before` are the voters. `own` is proposed unless a different configuration may
+  /// already have been chosen.
   Proposer(const ClusterDocument& before, Ballot ballot,
            std::shared_ptr<const ClusterDocument> own);
 
   DocumentNumber instance() const { return instance_; }
   Ballot ballot() const { return ballot_; }
-  /// Whether a majority has promised, so that document() is to be accepted.
+  /// Whether a majority has promised, which starts the accept phase.
   bool is_accepting() const { return is_accepting_; }
-  /// The document that is proposed; its own until a majority has promised.
+  /// Returns the proposed configuration, which can change until a majority has promised.
   const std::shared_ptr<const ClusterDocument>& document() const { return document_; }
   /// Nodes that have not answered in the present phase.
   std::vector<NodeId> awaited() const;
@@ -84,11 +84,11 @@ class Proposer {
   /// Voters that have answered in the present phase.
   std::size_t answered() const { return answered_.size(); }
 
-  /// A voter promised `ballot`, and told what it had accepted before. True once, when that makes a
-  /// majority.
+  /// Records a voter's promise and its previously accepted proposal. Returns true only for the
+  /// promise that completes a majority.
   [[nodiscard]] bool prepared(Voter voter, Ballot ballot, Ballot accepted,
                               const std::shared_ptr<const ClusterDocument>& document);
-  /// A voter accepted the document. True once, when that chooses it.
+  /// Records a voter's acceptance. Returns true only for the one that completes a majority.
   [[nodiscard]] bool accepted(Voter voter, Ballot ballot);
 
  private:

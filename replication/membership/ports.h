@@ -13,55 +13,55 @@ namespace kindred {
 
 enum class LogLevel : uint8_t { kDebug, kNotice, kWarning };
 
-/// Names a synced write of the node record.
+/// Identifies a synced write of the node record.
 using PersistToken = uint64_t;
-/// Names a question to all local shards.
+/// Identifies a timestamp query to all local shards.
 using StampToken = uint64_t;
-/// Names a FLUSHALL at the driver.
+/// The caller's id for a flush request.
 using FlushToken = uint64_t;
-/// Names a ring change at the driver.
+/// The caller's id for a ring change request.
 using ChangeToken = uint64_t;
 
-/// All that Membership can make happen. The driver implements it. Calls come from within a step, on
-/// the thread that steps, and take effect in order; a port must not call back into Membership.
+/// The side effects of Membership, implemented by the server and the simulator. Calls are made on
+/// Membership's thread and must take effect in order. They must not call back into Membership.
 class MembershipPorts {
  public:
   virtual ~MembershipPorts() = default;
 
-  /// Sends to the node at `to`, a peer address, dialling it where no link is up; may lose it. Goes
-  /// out under no cluster's name: Membership itself tells clusters apart.
+  /// Sends a message to a peer address, connecting first if necessary. Delivery is not guaranteed.
+  /// The frame carries no cluster id, because Membership checks the cluster itself.
   virtual void send(const Address& to, const MembershipMessage& message) = 0;
-  /// Replaces the node record on disk, synced, in the order of the calls; Membership::persisted()
-  /// tells when. A driver that can't write ends the process.
+  /// Replaces and syncs the node record, in call order, and then calls Membership::persisted(). The
+  /// process must exit if the write fails.
   virtual void persist(const NodeRecord& record, PersistToken token) = 0;
 
-  /// The node is a member under `self`, or its document changed. `copies_filling`: copies that were
-  /// not there before have to be filled from the other primaries before they count; false: there
-  /// is nothing older, they start whole.
+  /// Reports that the node became a member or installed a new configuration. If `copies_filling` is
+  /// true, new local replicas must bootstrap from their peers before they count in quorums.
+  /// Otherwise there is no earlier data to fetch.
   virtual void installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
                          bool copies_filling) = 0;
-  /// This node's opinion of another member, which is down until first said to be up.
+  /// Reports that a member went up or down. Members are initially down.
   virtual void alive_changed(NodeId member, bool is_up) = 0;
-  /// Asks all local shards for the highest stamp that any has issued or seen, once they have taken
-  /// in every document installed before; Membership::stamp_collected() brings it.
+  /// Queries all local shards for the highest timestamp that they have issued or seen, after they
+  /// have applied all installed configurations. The result goes to Membership::stamp_collected().
   virtual void collect_stamp(StampToken token) = 0;
-  /// A requested flush is over: `error` is empty, or the error line without '-'.
+  /// Completes a flush. `error` is empty on success, or the error reply without the '-'.
   virtual void flush_done(FlushToken token, std::string_view error) = 0;
 
-  /// A requested ring change is over: `error` is empty, and `epoch` the one that it became part of,
-  /// or the error line without '-'.
+  /// Completes a ring change. On success, `error` is empty and `epoch` is the epoch that includes
+  /// the change. Otherwise `error` is the error reply without the '-'.
   virtual void change_done(ChangeToken token, std::string_view error, uint64_t epoch) = 0;
-  /// This node is no member any more, or may not go on with what it holds; `why` is for the log.
-  /// Its record says, synced, that its data is void. Membership does nothing from then on, and the
-  /// process should end: with success, or, where it `starts_anew`, to start again at once, empty.
+  /// Reports that this node was removed or must discard its data; `why` is log text. The synced
+  /// node record already marks the data as invalid, and Membership has stopped. The process should
+  /// exit successfully, or restart empty if `starts_anew` is set.
   virtual void left(std::string_view why, bool starts_anew) = 0;
 
   virtual void log(LogLevel level, std::string_view text) = 0;
-  /// The process must exit with 1, saying `text`. Membership does nothing from then on.
+  /// Reports a fatal error. Membership stops, and the process must log `text` and exit with 1.
   virtual void fatal(std::string_view text) = 0;
 
-  /// From the system's source of secrets (keys are made of it), so also new over all restarts.
-  /// Never zero.
+  /// Returns a nonzero random number. It must be cryptographically secure, because it is used for
+  /// secret keys and ids.
   virtual uint64_t random() = 0;
 };
 

@@ -77,10 +77,11 @@ void Lists::assemble() {
     flat.insert(flat.end(), list.begin(), list.end());
     flat.resize(flat.size() + copies - list.size(), 0);
   }
-  replicas = std::max(replicas, static_cast<uint32_t>(copies));  // while lists get shorter
+  // Preference lists can be longer than N while N is being lowered.
+  replicas = std::max(replicas, static_cast<uint32_t>(copies));
   auto ring = Ring::make(count(), replicas, static_cast<uint32_t>(copies), std::move(flat),
                          count() / slot_partitions_);
-  require(ring.has_value(), "lists that changed make a ring");
+  require(ring.has_value(), "the edited preference lists form a valid ring");
   document_->ring = *std::move(ring);
   document_->moves.clear();
   for (std::optional<Move>& move : new_) {

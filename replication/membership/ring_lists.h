@@ -12,8 +12,8 @@ using Owners = std::vector<NodeId>;
 
 bool contains(std::span<const NodeId> list, NodeId node);
 
-/// A document's ring and moves taken apart, to be altered list by list and put together again. What
-/// is altered gets the document's epoch at once. The document outlives it.
+/// An editable form of a configuration's preference lists and moves. Each edited partition
+/// immediately gets the configuration's epoch. The configuration must outlive this object.
 class Lists {
  public:
   explicit Lists(ClusterDocument* document);
@@ -21,15 +21,15 @@ class Lists {
   PartitionIndex count() const { return static_cast<PartitionIndex>(old_.size()); }
   const Owners& owners(PartitionIndex partition) const { return old_[partition]; }
   const std::optional<Move>& move(PartitionIndex partition) const { return new_[partition]; }
-  /// Whether any list, of old or of new owners, has the node.
+  /// Returns whether the node appears in any current or future preference list.
   bool names(NodeId node) const;
 
   void set_owners(PartitionIndex partition, Owners owners);
   void set_move(PartitionIndex partition, std::optional<Move> move);
-  /// Another layer of partitions, with the owners and moves that `around`'s have. Both get a new
-  /// epoch.
+  /// Adds a layer of partitions with the same replicas and moves as layer `around`. The partitions
+  /// of both layers get a new epoch.
   void add_layer(uint32_t around);
-  /// Writes ring and moves into the document. The last call.
+  /// Writes the ring and moves back to the configuration. This must be the last call.
   void assemble();
 
  private:

@@ -37,8 +37,9 @@ Ring first_layer(const Ring& ring) {
   return *std::move(first);
 }
 
-/// The list of a layer that wants `wanted` copies: the beginning of the first layer's, so that it
-/// coordinates where cluster clients land, or that and the nodes that would stand in for it.
+/// Derives a preference list of `wanted` nodes from layer 0's list for the same slots, by
+/// truncating it or appending fallback nodes. The first node stays the same, so Redis Cluster
+/// clients still connect to a replica.
 Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, PartitionIndex slots,
                   std::size_t wanted) {
   const auto owners = first.owners(slots);
@@ -109,7 +110,7 @@ bool can_hold(const Member& member) {
   return !member.is_leaving && member.weight > 0;
 }
 
-/// Whether somebody is left to hold data without `node`.
+/// Returns whether a member other than `node` can hold data.
 bool can_do_without(const ClusterDocument& document, NodeId node) {
   return std::ranges::any_of(document.members, [&](const Member& member) {
     return member.id != node && can_hold(member);
@@ -151,7 +152,7 @@ std::string mark_leaving(NodeId node, ClusterDocument* document) {
   return {};
 }
 
-/// Partitions whose only copy is at `node`.
+/// Counts the partitions whose only replica is on `node`.
 std::size_t only_copies(const ClusterDocument& document, NodeId node) {
   std::size_t count = 0;
   for (PartitionIndex partition = 0; partition < document.ring.partition_count(); ++partition) {
@@ -164,8 +165,8 @@ std::size_t only_copies(const ClusterDocument& document, NodeId node) {
   return count;
 }
 
-/// Takes `node` off one partition's lists. Moves that would bring a copy to it are rolled back, as
-/// the old owners have met W of every write.
+/// Removes `node` from a partition's preference lists. A move to the node that is still in its
+/// first phase is rolled back, which is safe because every write reached W of the old replicas.
 void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   Owners owners = lists->owners(partition);
   std::optional<Move> move = lists->move(partition);
@@ -175,7 +176,7 @@ void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   }
   if (move && owners.empty()) {
     std::erase(move->new_owners, node);
-    owners = move->new_owners;  // the only ones that have any of it
+    owners = move->new_owners;  // Only the new replicas have any of the data.
     move.reset();
   } else if (move && contains(move->new_owners, node)) {
     std::erase(move->new_owners, node);
@@ -187,7 +188,7 @@ void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   lists->set_move(partition, std::move(move));
 }
 
-/// Gives partitions that have nobody any more to those that the claim wants there.
+/// Assigns partitions that have lost all their replicas according to the ring claim.
 void give_away_orphans(ClusterDocument* document, Lists* lists) {
   std::optional<Ring> target;
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
@@ -202,7 +203,7 @@ void give_away_orphans(ClusterDocument* document, Lists* lists) {
   }
 }
 
-/// Lets `next` have the places that `gone` had, one for one. `before` has them still.
+/// Starts moves that give `next` every replica assignment that `gone` has in `before`.
 void hand_places_on(const ClusterDocument& before, NodeId gone, NodeId next, Lists* lists) {
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
     const Move* move = before.find_move(partition);
@@ -222,8 +223,8 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocu
   }
   const std::size_t lost = only_copies(*document, change.node);
   if (lost > 0 && !may_lose) {
-    return "ERR " + member_text(*member) + " holds the only copy of " + std::to_string(lost) +
-           " partitions; RING LEAVE hands them over, RING REMOVE … FORCE gives them up";
+    return "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
+           " partitions; use RING LEAVE to transfer them, or RING REMOVE … FORCE to discard their data";
   }
   ClusterDocument next = *document;
   if (change.kind == ChangeKind::kReplace) {
@@ -232,7 +233,7 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocu
     }
     if (document->find_member(change.joining.id) != nullptr) {
       return "ERR " + member_text(change.joining) +
-             " is a member already; RING REMOVE gives a dead member's places to the members";
+             " is a member already; RING REMOVE reassigns a dead member's partitions to existing members";
     }
   }
   if (!can_do_without(next, change.node)) {
@@ -247,7 +248,7 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocu
   give_away_orphans(&next, &lists);
   for (Layer& layer : next.layers) {
     layer.falls_to =
-        0;  // moves were rolled back, and a copy is gone: all owners catch up once more
+        0;  // Moves were rolled back and a replica was lost, so all replicas must catch up again.
   }
   if (change.kind == ChangeKind::kReplace) {
     hand_places_on(*document, change.node, change.joining.id, &lists);
@@ -265,7 +266,7 @@ std::size_t zones_of(std::span<const NodeId> owners, const ClusterDocument& docu
   return zones.size();
 }
 
-/// Layers are added at the end, and stay.
+/// Checks that layers were only appended, and never removed or reordered.
 bool has_layers_of(const ClusterDocument& before, const ClusterDocument& document) {
   return document.layers.size() >= before.layers.size() &&
          std::ranges::equal(before.layers, std::span(document.layers).first(before.layers.size()),
@@ -380,7 +381,7 @@ std::string apply_staged(ClusterDocument* document) {
 std::string add_layers(ClusterDocument* given) {
   ClusterDocument changed = *given;
   ClusterDocument* document = &changed;
-  // From wide to narrow: what holds around a pattern depends on those that are wider.
+  // Process general patterns first, because a pattern's enclosing layer must already exist.
   std::vector<const Keyspace*> rows;
   for (const Keyspace& row : document->keyspaces) {
     rows.push_back(&row);
@@ -400,11 +401,11 @@ std::string add_layers(ClusterDocument* given) {
     const uint32_t most_layers = layers_max(document->ring.slot_partitions());
     if (document->layers.size() + 1 >= most_layers) {
       std::string error = "ERR at most " + std::to_string(most_layers - 1) +
-                          " patterns can have had an n of their own:";
+                          " patterns can have their own replication factor (n); already used by:";
       for (const std::string& pattern : patterns) {
         error.append(" ").append(key_name(pattern));
       }
-      return error + " have, as far as this cluster has existed";
+      return error + " (deleted keyspaces still count)";
     }
     Lists lists(document);
     const uint32_t most =
@@ -423,8 +424,8 @@ std::string add_layers(ClusterDocument* given) {
 
 namespace {
 
-/// No partition moves: where the moves that are over were those by which all owners catch up, their
-/// N is the one wanted. Where another one is wanted, such moves begin now.
+/// Updates the layers whose replication factor is being lowered; no moves may be in progress. It
+/// completes a reduction whose catch-up moves have finished, and starts the next one if needed.
 void look_at_falls(ClusterDocument* document) {
   for (uint32_t i = 0; i < document->layers.size(); ++i) {
     Layer& layer = document->layers[i];
@@ -455,7 +456,7 @@ void start_moves(ClusterDocument* document) {
     }
     const bool is_order = has_same_nodes(owners, lists.owners(partition)) && !all_catch_up;
     if (lists.owners(partition).empty() || is_order) {
-      lists.set_owners(partition, std::move(owners));  // another order: no copy moves
+      lists.set_owners(partition, std::move(owners));  // No data needs to be transferred.
     } else {
       lists.set_move(partition, Move{partition, MovePhase::kReadOld, std::move(owners)});
     }

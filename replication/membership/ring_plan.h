@@ -8,82 +8,82 @@
 
 #include "replication/membership/cluster.h"
 
-// What follows from a cluster document: pure functions, the same at every node. Those that alter a
-// document are given the next one, its epoch raised already: the partitions they touch get it.
-// docs/design/ring-changes.md says why the rules are these.
+// Deterministic functions that plan ring changes. Those that modify a configuration expect its
+// epoch to be incremented already, and assign that epoch to the partitions that they change. See
+// docs/design/ring-changes.md.
 
 namespace kindred {
 
-/// A copy of `document` to be altered into the one of the next epoch.
+/// Returns a copy of the configuration with its epoch incremented.
 ClusterDocument next_document(const ClusterDocument& document);
 
-/// Whether `document` can follow `before` as its next epoch: the same cluster and generation, the
-/// flush stamp and epochs not lower, the ring of the same size. What a voter checks.
+/// Returns whether `document` is a valid successor of `before`. It must have the same cluster,
+/// generation and ring size, and no flush timestamp or epoch may decrease. Voters check this.
 bool may_follow(const ClusterDocument& before, const ClusterDocument& document);
 
-/// The member that an operator means: by name, peer address ("host:port") or id (16 hex digits).
-/// Null where there is none, or where the name is not unique.
+/// Finds a member by name, peer address ("host:port") or id (16 hex digits). Returns null if there
+/// is no match or the name is ambiguous.
 const Member* find_named(const ClusterDocument& document, std::string_view text);
 
-/// The change as RING shows it, "join 127.0.0.1:17001" for one.
+/// Formats a change for RING replies, for example "join node1 (127.0.0.1:17001)".
 std::string change_text(const StagedChange& change, const ClusterDocument& document);
 
-/// Applies a change to the members, and a removal to the lists. Empty, or the error line without
-/// '-', and nothing changed. `may_lose`: also where a removal gives up the only copy of a
-/// partition.
+/// Applies a change to the member list; a removal also updates the preference lists. Returns an
+/// empty string on success, or changes nothing and returns the error reply without the '-'.
+/// `may_lose` allows removing the only replica of a partition.
 [[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
                                        ClusterDocument* document);
-/// Adds to the staged changes, after a try on a copy that has those before it. As apply_change().
+/// Stages a change if it is valid after those already staged. Returns errors like apply_change().
 [[nodiscard]] std::string stage_change(const StagedChange& change, ClusterDocument* document);
-/// Applies all that is staged and clears it. As apply_change().
+/// Applies and clears all staged changes. Returns errors like apply_change().
 [[nodiscard]] std::string apply_staged(ClusterDocument* document);
 
-/// Gives each pattern of the keyspaces that is to have another N than the keys around it a layer of
-/// its own, whose partitions begin with the owners and moves of those that they are split off. To
-/// be called when keyspaces changed. As apply_change().
+/// Adds a layer of partitions for each keyspace whose replication factor differs from that of its
+/// enclosing layer. The new partitions start with that layer's replicas and moves. Call this after
+/// changing keyspaces. Returns errors like apply_change().
 [[nodiscard]] std::string add_layers(ClusterDocument* document);
 
-/// Where no partition moves: makes moves of all partitions whose owners differ from the claim over
-/// the members that are not leaving. To be called last on every document that changes.
+/// Recomputes the ring claim without the leaving members, and starts a move for each partition
+/// whose replicas change. Does nothing while moves are in progress. Call this last after any change
+/// to a configuration.
 void start_moves(ClusterDocument* document);
 
-/// What a member last told of itself.
+/// A member's latest progress report.
 struct MemberProgress {
-  uint64_t epoch = 0;                     // of the document that all its shards go by
-  std::vector<PartitionIndex> not_whole;  // ascending: its copies that are no part of a read quorum
-  /// It has copies or hints to hand over, or does not know yet that it is to leave.
+  uint64_t epoch = 0;  // The configuration epoch that all of the member's shards have applied.
+  /// The sorted partitions whose replicas on the member are not fully bootstrapped.
+  std::vector<PartitionIndex> not_whole;
+  /// Whether the member has replicas or hints to hand off, or does not yet know that it is leaving.
   bool is_departing = false;
-  uint8_t read_quorum = 0;  // the lowest R of any key by which it answers reads; 0: not told
+  uint8_t read_quorum = 0;  // The member's lowest read quorum for any key, or 0 if unknown.
   friend bool operator==(const MemberProgress&, const MemberProgress&) = default;
 };
-/// By member; one that told nothing is missing.
+/// The latest report of each member that has sent one.
 using Progress = std::map<NodeId, MemberProgress>;
 
-/// Takes each partition that is ready to its next phase, and leaving members that hold nothing off
-/// the members. False where nothing was ready, and nothing changed. `read_quorum`: the lowest R of
-/// any key, of members that have not told theirs.
+/// Advances each move that is ready, and removes leaving members that hold no more data. Returns
+/// whether anything changed. `read_quorum` is assumed for members that have not reported theirs.
 [[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
                                  ClusterDocument* document);
 
-/// What committing the staged changes would bring about. Where partitions move already: after these
-/// moves.
+/// The effect of committing the staged changes, after any moves in progress have finished.
 struct RingPlan {
   struct PartitionMove {
     PartitionIndex partition = 0;
     std::vector<NodeId> from;
     std::vector<NodeId> to;
   };
-  /// A list with less nodes or zones on it than N.
+  /// A preference list with fewer than N distinct nodes or zones.
   struct Crowding {
     PartitionIndex partition = 0;
     std::size_t nodes = 0;
     std::size_t zones = 0;
   };
-  std::string error;  // why the staged changes can't be committed; else empty, and:
+  std::string error;  // Why the changes cannot be committed. If set, the other fields are empty.
   std::vector<Member> members;
-  std::vector<PartitionMove> moves;          // of partitions that get other nodes, ascending
-  std::map<NodeId, uint32_t> copies_to_get;  // by node: copies to be transferred to it
-  std::vector<Crowding> crowded;             // zones count only where members have different ones
+  std::vector<PartitionMove> moves;  // The partitions whose replicas change, in ascending order.
+  std::map<NodeId, uint32_t> copies_to_get;  // The number of replicas that each node receives.
+  std::vector<Crowding> crowded;  // Zones are considered only if there are several.
 };
 RingPlan plan_staged(const ClusterDocument& document);
 

@@ -25,9 +25,9 @@ bool has_majority(std::span<const NodeId> list, uint64_t epoch, const Progress& 
   return count_stored(list, epoch, progress) >= list.size() / 2 + 1;
 }
 
-/// No old owner that may go by an earlier epoch finds R of them that do: they would answer reads
-/// without what the new owners alone acknowledge from now on. R is what each of them goes by, which
-/// its own configuration says.
+/// Returns whether the old replicas that may be on an earlier epoch are too few to form a read
+/// quorum. Otherwise they could serve reads that miss writes acknowledged only by the new replicas.
+/// Each node configures its own R, so the lowest one applies.
 bool is_read_no_more(std::span<const NodeId> owners, uint64_t epoch, uint32_t read_quorum,
                      const Progress& progress) {
   std::size_t behind = 0;
@@ -62,7 +62,8 @@ bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_
               : all_whole(move.new_owners, move.partition, own_epoch, progress));
 }
 
-/// A member that no list names goes once it said so of itself, under all epochs there were.
+/// Removes each leaving member that is in no preference list and has reported, at the latest
+/// partition epoch, that it has nothing left to hand off.
 bool drop_departed(const Progress& progress, ClusterDocument* document) {
   const uint64_t last_epoch =
       document->epochs.empty() ? 1 : *std::ranges::max_element(document->epochs);
@@ -95,7 +96,8 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterDocume
       lists.set_move(partition, std::nullopt);
     }
   }
-  // A member that this very advance leaves without a place has yet to hand over what it holds.
+  // Check this before assemble(): a member that has just lost its last partition must still hand
+  // off its data.
   const bool has_dropped = drop_departed(progress, document);
   if (has_advanced) {
     lists.assemble();

@@ -8,30 +8,29 @@
 
 namespace kindred {
 
-/// What is said of a member. In the order in which one word overrides another of the same
-/// incarnation.
+/// A member's gossiped state. Within one incarnation, higher values override lower ones.
 enum class SwimState : uint8_t { kUnknown = 0, kAlive = 1, kSuspect = 2, kDead = 3 };
 
-/// One word about one member. Whatever the order in which words arrive, the highest holds: by
-/// incarnation, then state. Only the member itself raises its incarnation.
+/// A piece of gossip about one member. The highest incarnation wins, and then the highest state,
+/// regardless of arrival order. Only the member itself increments its incarnation.
 struct Rumour {
   NodeId node = 0;
   uint64_t incarnation = 0;
   SwimState state = SwimState::kUnknown;
-  uint8_t flags = 0;  // the member's own word about itself, under this incarnation
+  uint8_t flags = 0;  // The flags that the member set for this incarnation.
   friend bool operator==(const Rumour&, const Rumour&) = default;
 
-  /// Whether this word takes the place of `other`, about the same member.
+  /// Returns whether this rumour supersedes `other`, which must be about the same member.
   bool overrides(const Rumour& other) const;
   bool is_accusation() const { return state == SwimState::kSuspect || state == SwimState::kDead; }
 };
 
-/// The words that a node still passes on, each a bounded number of times, the least told first
-/// (SWIM, section 4.1). One word a member: a newer one takes an older one's place.
+/// The rumours that a node is still spreading, at most one per member. Each is sent a limited
+/// number of times, and the least often sent go first (SWIM paper, section 4.1).
 class RumourQueue {
  public:
   void add(const Rumour& rumour);
-  /// Appends up to `count` words to `out`. Each has been told once more, and goes after `tellings`.
+  /// Appends up to `count` rumours to `out`, and drops those that have been sent `tellings` times.
   void tell(std::size_t count, uint32_t tellings, std::vector<Rumour>* out);
   void clear() { waiting_.clear(); }
   std::size_t size() const { return waiting_.size(); }
@@ -40,7 +39,7 @@ class RumourQueue {
   struct Waiting {
     Rumour rumour;
     uint32_t told = 0;
-    uint64_t added = 0;  // the later, the sooner told
+    uint64_t added = 0;  // The insertion order. Newer rumours win ties.
   };
 
   std::vector<Waiting> waiting_;

@@ -13,7 +13,8 @@ namespace {
 
 constexpr double kLatePhi = 3;
 constexpr double kSilencePhi = 8;
-constexpr uint64_t kOwnPauseUs = 300'000;  // a step later than that: this node itself stood still
+// If a deadline is missed by more than this, the node assumes that it was paused.
+constexpr uint64_t kOwnPauseUs = 300'000;
 constexpr std::size_t kDoubtfulMax = 16;
 
 }  // namespace
@@ -101,7 +102,7 @@ void Swim::tick(uint64_t now_us, SwimEffects* effects) {
   if (!peers_.empty() && next_period_us_ <= now_us_) {
     begin_period();
     if (next_exchange_us_ < next_period_us_) {
-      begin_exchange();  // due before this node is awake again
+      begin_exchange();  // Starting the exchange early saves a separate wakeup.
     }
   }
   end_step();
@@ -143,8 +144,8 @@ std::size_t Swim::up_count() const {
   return 1 + static_cast<std::size_t>(std::ranges::count_if(peers_, &SwimPeer::is_up));
 }
 
-// The step's time on a clock that stands still while this node does. A paused node would otherwise
-// take all answers that it slept through for missing ones.
+// Returns the current time, excluding this node's pauses. Otherwise a node that was paused would
+// time out all its outstanding probes.
 uint64_t Swim::begin_step(uint64_t now_us) {
   const uint64_t awake_us = std::max(now_us - std::min(now_us, paused_us_), now_us_);
   if (now_us_ == 0) {
@@ -191,7 +192,7 @@ uint64_t Swim::deadline() const {
   return next;
 }
 
-// Where the link has nothing to say and no word was heard, the opinion stays as it was.
+// Recomputes whether a peer is up. The status is kept if both link state and gossip are unknown.
 void Swim::refresh(SwimPeer& peer) {
   bool is_up = peer.is_up;
   if (peer.link != LinkState::kUnknown) {
@@ -235,8 +236,7 @@ void Swim::begin_period() {
   probe_one_lost();
 }
 
-// Those that owe an answer are asked again each period, so that one lost message isn't held against
-// them.
+// Probes members with an outstanding reply again, so that one lost message does not mark them down.
 void Swim::probe_doubtful() {
   std::vector<NodeId> doubtful;
   for (const Question& question : questions_) {
@@ -253,7 +253,7 @@ void Swim::probe_doubtful() {
   }
 }
 
-// One member that is down, in turn: so a cut that heals is noticed however many are beyond it.
+// Probes one down member in rotation, so that the end of a network partition is noticed.
 void Swim::probe_one_lost() {
   SwimPeer* next = nullptr;
   for (SwimPeer& peer : peers_) {
@@ -270,8 +270,8 @@ void Swim::probe_one_lost() {
   }
 }
 
-// No answer, neither to us nor to a helper. Whom nobody answers is himself cut off, and accuses
-// nobody.
+// Suspects a member that answered neither direct nor indirect probes. If no other member has
+// replied either, this node is probably isolated and raises no suspicion.
 void Swim::judge(Question& question) {
   question.is_judged = true;
   SwimPeer* peer = find_peer(question.member);
@@ -313,7 +313,8 @@ void Swim::expire_suspicions() {
   for (const NodeId id : due) {
     SwimPeer* peer = find_peer(id);
     if (answered_since_suspected(*peer)) {
-      // It answers us, and has been told with the question: its refutation is on the way.
+      // The member still replies and learns of the suspicion from our probes, so wait for its
+      // refutation.
       peer->suspicion_ends_us = now_us_ + suspicion_us();
       suspected_.push_back(id);
       ask_sooner(*peer);

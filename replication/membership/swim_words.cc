@@ -11,10 +11,10 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kAskSoonerUs = 100'000;
-constexpr std::size_t kHelpedMax = 64;       // questions under way for others
-constexpr std::size_t kAskedMembersMax = 8;  // members that one exchange makes us ask
+constexpr std::size_t kHelpedMax = 64;  // The limit on concurrent probes for other nodes.
+constexpr std::size_t kAskedMembersMax = 8;  // The limit on probes triggered by one exchange.
 constexpr uint32_t kTellingsADoubling =
-    3;  // a word is told so often for each doubling of the cluster
+    3;  // A rumour is sent this many times for each doubling of the cluster size.
 constexpr std::size_t kFixedBytes = 1 + 8 + 8 + 8 + 1 + 4;
 constexpr std::size_t kRumourBytes = 8 + 8 + 1 + 1;
 
@@ -35,7 +35,7 @@ bool is_exchange(SwimKind kind) {
 
 std::size_t encoded_bytes(const SwimMessage& message) {
   const auto list_bytes = [](std::size_t count, std::size_t each_bytes) {
-    return (count < 128 ? 1 : 2) + count * each_bytes;  // the count as a varint
+    return (count < 128 ? 1 : 2) + count * each_bytes;  // The count is a varint.
   };
   return kFixedBytes + list_bytes(message.rumours.size(), kRumourBytes) +
          list_bytes(message.digests.size(), sizeof(uint64_t));
@@ -106,7 +106,7 @@ void Swim::send(NodeId to, SwimMessage message) {
   effects_->sends.push_back({to, std::move(message)});
 }
 
-// A member that stands accused is told so, or it could not refute it.
+// Sends a probe. It includes any rumour that the member has failed, so that it can be refuted.
 void Swim::ask(SwimPeer& peer, const Rumour* accusation) {
   Question question;
   question.sequence = ++last_sequence_;
@@ -168,7 +168,8 @@ void Swim::on_ping(SwimPeer& from, const SwimMessage& message) {
   ack.subject = self_.node;
   if (from.word.overrides(
           {from.word.node, message.incarnation, SwimState::kAlive, message.flags})) {
-    ack.rumours.push_back(from.word);  // it goes above what an earlier process of it left behind
+    // A restarted member must learn its previous incarnation in order to exceed it.
+    ack.rumours.push_back(from.word);
   }
   send(from.word.node, std::move(ack));
   if (from.link != LinkState::kUp) {
@@ -179,7 +180,7 @@ void Swim::on_ping(SwimPeer& from, const SwimMessage& message) {
 void Swim::on_ack(SwimPeer& from, const SwimMessage& message) {
   const auto question = std::ranges::find(questions_, message.sequence, &Question::sequence);
   if (question == questions_.end() || question->member != message.subject) {
-    return;  // too late to say anything
+    return;  // The probe has expired or was already answered.
   }
   if (message.subject == from.word.node) {
     answered(from, message.sequence);
@@ -295,8 +296,8 @@ void Swim::on_digest(const SwimPeer& from, const SwimMessage& message) {
   }
 }
 
-// Two sides of a cut hold each other for dead. What an exchange says against a member that is up
-// is therefore no more than a reason to ask it, which tells it what to refute.
+// After a network partition, each side considers the other dead. If an exchange reports a live
+// member as failed, we therefore only probe the member, which lets it refute the rumour.
 void Swim::on_exchange(const SwimPeer& from, const SwimMessage& message) {
   std::vector<Rumour> to_look_at;
   for (const Rumour& rumour : message.rumours) {
@@ -318,7 +319,7 @@ void Swim::on_exchange(const SwimPeer& from, const SwimMessage& message) {
   }
 }
 
-// False where the word is not believed before its member was asked.
+// Processes a rumour. Returns false if the caller should verify it by probing the member.
 bool Swim::hear(const Rumour& rumour, Source source) {
   if (rumour.node == self_.node) {
     hear_of_self(rumour);
@@ -347,7 +348,7 @@ void Swim::hear_of_self(const Rumour& rumour) {
     ++metrics_.rejected;
     return;
   }
-  // Of an earlier process of this node, or against this one: this one's word goes above it.
+  // Override a failure rumour, or one from before a restart, with a higher incarnation.
   if (rumour.overrides(self_) && !(rumour.is_accusation() && KINDRED_BUG(accusation_not_refuted))) {
     self_.incarnation = rumour.incarnation + 1;
     metrics_.refutations += rumour.is_accusation() ? 1 : 0;
@@ -371,12 +372,13 @@ void Swim::take_word(SwimPeer& peer, const Rumour& rumour, Source source) {
     const bool is_dead = rumour.state == SwimState::kDead;
     is_to_be_asked = is_dead ? answered_since_suspected(peer) : peer.link == LinkState::kDown;
     if (is_dead && peer.link == LinkState::kUp && !is_to_be_asked) {
-      peer.link = LinkState::kUnknown;  // its last answer says nothing against the others' word
+      peer.link = LinkState::kUnknown;  // Its last reply is too old to contradict the rumour.
     }
     peer.suspicion_began_us = 0;
   }
   if (source != Source::kItself) {
-    refresh(peer);  // its own word says that it reaches us, not that we reach it
+    // This is skipped for a member's own message, which does not prove that we can reach it.
+    refresh(peer);
   }
   if (is_to_be_asked) {
     ask_sooner(peer);

@@ -8,13 +8,13 @@
 
 namespace kindred {
 
-/// What a write leaves of a large collection's record, told by what it changes.
+/// A delta to the stored record of a large collection.
 struct CollectionChange {
-  const State& head;  // context and floor from now on; no siblings
+  const State& head;  // The new context and floor. This state has no siblings.
   std::span<const Dot> removed;
-  std::span<const Sibling* const> added;  // in any order
+  std::span<const Sibling* const> added;  // The new elements, in any order.
 
-  /// Of the full record's state.
+  /// Applies the delta to the collection's full state.
   void apply_to(State* state) const {
     state->context = head.context;
     state->floor = head.floor;

@@ -7,7 +7,7 @@
 
 namespace kindred {
 
-/// Keeps a key past the step that brought it. Short keys need no allocation.
+/// An owning copy of a KeyRef. Short keys need no allocation.
 class KeyHolder {
  public:
   void assign(const KeyRef& key) {
@@ -15,13 +15,13 @@ class KeyHolder {
     derived_ = key;
   }
 
-  /// Good until the next assign(); the holder must not move meanwhile.
+  /// Returns a view of the key, which is valid until the holder is reassigned or moved.
   KeyRef ref() const {
     KeyRef key = derived_;
     key.key = std::string_view(bytes_.data(), bytes_.size());
     return key;
   }
-  /// Its partition is another one now.
+  /// Changes the key's partition.
   void place(uint16_t partition) { derived_.partition = partition; }
   uint16_t partition() const { return derived_.partition; }
   uint64_t hash() const { return derived_.hash; }

@@ -8,25 +8,26 @@
 
 namespace kindred {
 
-/// A place in the stored order of keys (slot, hash, key), where a walk over a partition, page by
-/// page, goes on.
+/// A cursor for reading a partition page by page, in the storage order (slot, hash, key).
 struct KeyPlace {
   uint16_t slot = 0;
   uint64_t hash = 0;
-  std::string after_key;  // strictly behind this key among those of `hash`; empty: none
+  /// If not empty, reading resumes strictly after this key among the keys with the same hash.
+  std::string after_key;
 
   void go_behind(const KeyRef& key) {
     slot = key.slot;
     hash = key.hash;
     after_key.assign(key.key);
   }
-  /// In front of the partition's first key.
+  /// Moves the cursor before the partition's first key.
   void go_to_begin(uint16_t partition, const KeyPartitions& partitions) {
     slot = partitions.slots_of(partition).first;
     hash = 0;
     after_key.clear();
   }
-  /// The keys from here on. Views the place: good until it moves. The caller sets the page's size.
+  /// Returns a request for the keys after the cursor, which is valid until the cursor changes. The
+  /// caller sets the page size.
   FetchRange range(uint16_t partition, MessageId id) const {
     FetchRange range;
     range.id = id;

@@ -14,59 +14,63 @@
 
 namespace kindred {
 
-/// A longer record can't be sent to the other owners, so it is not stored either.
+/// The maximum size of a record. A larger one could not be sent to the other replicas.
 inline constexpr size_t kRecordBytesMax = (size_t{1} << 30) - (size_t{1} << 20);
 
-/// A longer record goes to the engine by itself: others' writes would notice it in their batch.
+/// A record above this size is written to storage on its own, so that it does not delay a batch of
+/// other writes.
 inline constexpr size_t kLargeRecordBytes = size_t{1} << 20;
 
-/// What a shard asks its driver about large records. As it stands here: for a driver that copies,
-/// and to which they come at once. Calls are made from within a step, on the shard's thread.
-/// docs/design/large-values.md
+/// The services that the server provides to a shard for large records
+/// (docs/design/large-values.md). The default implementation treats large records like small ones.
+/// All calls are made on the shard's thread.
 class LargeRecordPorts {
  public:
   virtual ~LargeRecordPorts() = default;
 
-  /// When parts of a large message of this id last moved, sent or on their way here, by
-  /// Now::mono_us; 0: none lately. For a key's hash: when any node last read, computed, wrote or
-  /// sent a large record of it. A deadline is for a lack of progress, not for size.
+  /// Returns the monotonic time at which the large message with this id last made progress in
+  /// either direction, or 0 if it made none recently. Given a key hash, it returns when any node
+  /// last worked on a large record of that key. Callers extend their deadlines while there is
+  /// progress.
   [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }
-  /// Work on a large record of the key goes on.
+  /// Reports progress on a large record of the key.
   virtual void note_moved(uint64_t /*key_hash*/) {}
-  /// For moved_us(): the last of all keys. No message has this id.
+  /// Pass this to moved_us() to get the latest progress on any key. No message has this id.
   static constexpr MessageId kAnyKey = ~MessageId{0};
-  /// Whether the disk can take a record of so many bytes, and small ones after it.
+  /// Returns true if the disk can hold a record of this size and still have space for small writes.
   [[nodiscard]] virtual bool has_room_for(size_t /*bytes*/) { return true; }
 
-  /// Whether encode() would copy so much that others must not wait for it. Then a load that follows
-  /// ShardPorts::store_state() brings the state with its record.
+  /// Returns true if encoding the state would delay other requests. The caller should then use
+  /// ShardPorts::store_state() and load the key to obtain the encoded record.
   [[nodiscard]] virtual bool is_slow_to_encode(const KeyRef& /*key*/, const State& /*state*/) {
     return false;
   }
 
-  /// Work on values that would hold the shard's thread up.
+  /// A task that runs in the background because it would block the shard's thread for too long.
   struct Aside {
     using MakeRecord = std::function<Value(uint64_t key_hash, const State& state)>;
     uint64_t key_hash = 0;
-    size_t bytes = 0;  // about what it copies
-    /// On another thread. Of the ports it may call ShardPorts::resolve() alone.
+    size_t bytes = 0;  // The approximate number of bytes that the task copies.
+    /// Runs on a background thread. The only ShardPorts function that it may call is resolve().
     std::function<void(const MakeRecord& make_record)> compute;
-    /// A later step.
+    /// Runs on the shard's thread after `compute` has finished.
     std::function<void(Now now)> then;
   };
   [[nodiscard]] virtual bool runs_aside() const { return false; }
-  /// Only where runs_aside().
+  /// Starts a background task. Requires runs_aside().
   virtual void run_aside(Aside&& /*work*/) {}
-  /// Only where runs_aside(): ShardPorts::store() of a large collection, in a time that does not
-  /// grow with it. The shard may change it again, and then stores it again.
+  /// Stores a large collection like ShardPorts::store(), but returns in constant time. The shard
+  /// may modify the collection afterwards, and then stores it again. Requires runs_aside().
   [[nodiscard]] virtual StoreStatus store_collection(
       const KeyRef& /*key*/, const std::shared_ptr<const Collection>& /*all*/,
       Durability /*durability*/, StoreToken /*token*/) {
     return StoreStatus::kFailed;
   }
-  /// Whether the store holds them as they are, so that this costs less than ShardPorts::amend().
+  /// Returns true if storage holds collections without encoding them, which makes
+  /// store_collection() cheaper than ShardPorts::amend().
   [[nodiscard]] virtual bool keeps_collections() const { return false; }
-  /// A record that was made aside is used in this step: it is not checked, nor encoded again.
+  /// Announces that a record encoded in the background is about to be used, so that it is not
+  /// verified or encoded again.
   virtual void take_up_made(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };
 

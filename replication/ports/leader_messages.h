@@ -21,45 +21,48 @@ struct Heartbeat {
 
 /// Asks a replica for the partition's leader. The replica holds an election if there is none.
 struct FindLeader {
-  Term failed_term = 0;         // the sender could not use the leader of this term
-  bool is_last_resort = false;  // all replicas have declined, so an unsuitable one has to lead
-  bool is_transfer = false;     // the leader of `failed_term` asks the receiver to succeed it
+  Term failed_term = 0;  // The term whose leader the sender could not use.
+  /// True if all replicas have declined to lead, so an unsuitable one must.
+  bool is_last_resort = false;
+  bool is_transfer = false;  // True if the leader of `failed_term` asks the receiver to take over.
 };
 
 struct FindLeaderReply {
   enum class Status : uint8_t {
     kFound = 0,
-    kDeclined,    // this replica is not suitable as a leader; another one may be
-    kNoMajority,  // too few replicas are able to vote
+    kDeclined,  // This replica is not suitable as a leader, but another one may be.
+    kNoMajority,  // Too few replicas are able to vote.
   };
   Status status = Status::kFound;
   Term term = 0;
   NodeId leader = 0;
-  NodeId relay = 0;       // a node that can reach the leader, in case the requester cannot
-  LogPosition committed;  // the last entry that the sender knows to be committed
+  NodeId relay = 0;  // A node that can reach the leader, in case the requester cannot.
+  LogPosition committed;  // The last entry that the sender knows to be committed.
 };
 
 struct VoteRequest {
-  Term term = 0;     // 0 asks for a pre-vote, which changes nothing at the voter
-  LogPosition last;  // of the candidate's log
+  Term term = 0;  // The candidate's term, or 0 for a pre-vote, which changes nothing at the voter.
+  LogPosition last;  // The position of the last entry in the candidate's log.
 };
 
 struct VoteReply {
   enum class Status : uint8_t {
     kGranted = 0,
-    kSuperseded,  // the voter has promised a later term
-    kHasLeader,   // pre-vote: the voter has recently heard from `promise.leader`
-    kIsLeader,    // pre-vote: the voter leads, or is collecting votes
-    kUnable,      // the voter cannot store a promise
+    kSuperseded,  // The voter has promised a later term.
+    kHasLeader,  // The pre-vote is refused because the voter recently heard from `promise.leader`.
+    kIsLeader,  // The pre-vote is refused because the voter is the leader or a candidate.
+    kUnable,  // The voter cannot store its vote.
   };
-  Term term = 0;  // as requested
+  Term term = 0;  // The term from the VoteRequest.
   Status status = Status::kGranted;
-  bool is_recovering = false;  // the voter has lost data, so it counts only in a unanimous vote
+  /// True if the voter has lost data, so that it counts only in a unanimous vote.
+  bool is_recovering = false;
   TermPromise promise;
   LogPosition committed;
   // The remaining fields are set only in a granted vote.
   LogBase base;
-  std::vector<SharedEntry> entries;  // all after `base`, if the log is newer than the candidate's
+  /// All entries after `base`, if the voter's log is newer than the candidate's.
+  std::vector<SharedEntry> entries;
   HistoryHorizon horizon;
   std::vector<LoggedReply> replies;
   std::vector<Dot> observed_sets;
@@ -68,31 +71,32 @@ struct VoteReply {
 /// Sent by a leader to replicate entries, announce a commit or confirm that it still leads.
 struct AppendRequest {
   Term term = 0;
-  uint64_t probe = 0;     // if not 0, the follower replies at once and returns this number
-  LogBase base;           // the follower may drop the entries up to here
-  LogPosition inherited;  // the last entry of the leader's log from before its term
-  LogPosition previous;   // the entry before `entries`
+  uint64_t probe = 0;  // If not 0, the follower replies immediately and echoes this number.
+  LogBase base;  // The follower may drop the entries up to this position.
+  LogPosition inherited;  // The last entry in the leader's log from before its own term.
+  LogPosition previous;  // The position of the entry that precedes `entries`.
   LogIndex committed = 0;
   std::vector<SharedEntry> entries;
-  bool can_execute = true;  // false if the sender leads only to decide earlier entries
+  bool can_execute = true;  // False if the sender leads only in order to decide earlier entries.
 };
 
 struct AppendReply {
   enum class Status : uint8_t {
     kOk = 0,
-    kMismatch,    // the follower lacks `previous`
-    kSuperseded,  // the follower has promised the later `term`
-    kUnable,      // the follower cannot store entries at present
+    kMismatch,  // The follower lacks the entry AppendRequest::previous.
+    kSuperseded,  // The follower has promised the later term given in `term`.
+    kUnable,  // The follower currently cannot store entries.
   };
   Term term = 0;
   Status status = Status::kOk;
-  bool is_recovering = false;  // as in VoteReply
+  /// True if the follower has lost data and is not yet bootstrapped again.
+  bool is_recovering = false;
   bool can_lead = false;
   bool can_sync = false;
-  uint64_t probe = 0;     // the highest one received in this term
-  LogIndex received = 0;  // the follower's log equals the leader's up to here
-  LogIndex stored = 0;    // and is durable up to here
-  LogIndex applied = 0;   // the effects up to here are durable in its store
+  uint64_t probe = 0;  // The highest AppendRequest::probe received in this term.
+  LogIndex received = 0;  // The follower's log matches the leader's up to this index.
+  LogIndex stored = 0;  // The follower's log is durable up to this index.
+  LogIndex applied = 0;  // The follower has durably applied the entries up to this index.
   LogIndex base = 0;
 };
 
@@ -115,8 +119,10 @@ struct OwnedOperation {
 struct ExecuteRequest {
   enum class Purpose : uint8_t {
     kExecute = 0,
-    kConfirmWrite,  // W replicas hold the write `dot`; the outcome is `applied` if it took effect
-    kRepeatSet,     // the SET `dot` was overtaken; write it again unless an entry has read it
+    /// Confirm the write `dot`, which W replicas hold. The outcome is `applied` if it took effect.
+    kConfirmWrite,
+    /// Repeat the SET `dot`, which a higher dot has hidden, unless a log entry has read it.
+    kRepeatSet,
   };
   NodeId requester = 0;
   NodeId leader = 0;
@@ -124,42 +130,50 @@ struct ExecuteRequest {
   RequestId id;
   uint32_t attempt = 0;
   Purpose purpose = Purpose::kExecute;
-  bool is_in_doubt = false;  // an earlier attempt may have been executed
-  Stamp after = 0;           // if not 0, the request of this source that must execute first
-  Stamp finished_below = 0;  // see LoggedReply
-  uint8_t replicas = 0;      // W: so many replicas must store the entry, if that exceeds a majority
-  uint8_t synced = 0;        // DW
+  bool is_in_doubt = false;  // True if an earlier attempt may have been executed.
+  /// The sequence number of a request from the same source that must execute first, or 0.
+  Stamp after = 0;
+  /// The source will not retry requests on this partition with lower sequence numbers.
+  Stamp finished_below = 0;
+  /// The number of replicas (W) that must store the entry, if that exceeds a majority.
+  uint8_t replicas = 0;
+  uint8_t synced = 0;  // The number of replicas (DW) that must sync the entry to disk.
   Dot dot;
-  std::shared_ptr<const OwnedOperation> operation;  // of the steps, only kRun has one
+  /// The operation to execute. Among transaction steps, only kRun has one.
+  std::shared_ptr<const OwnedOperation> operation;
   std::shared_ptr<const TransactionStep> step = {};
 
   /// Whether the message only asks for the status of the request.
   bool is_query() const { return operation == nullptr && step == nullptr; }
 };
 
-/// A node other than `requester` relays it.
+/// The reply to an ExecuteRequest. A receiver other than `requester` relays it.
 struct ExecuteReply {
   enum class Status : uint8_t {
     kDone = 0,
-    kRefused,     // this attempt was not executed, because the receiver does not lead in `term`
-    kOutOfOrder,  // this attempt was not executed, because the request `after` has not arrived
-    kDeposed,     // the receiver does not lead any more, and may have logged the request
-    kMissing,     // status query: the leader is not working on the request
-    kInProgress,  // status query: the request waits for work that is making progress
-    kUnknown,     // the leader cannot tell whether an earlier attempt was executed
+    /// This attempt was not executed, because the receiver does not lead in the requested term.
+    kRefused,
+    kOutOfOrder,  // This attempt was not executed, because its predecessor has not arrived.
+    kDeposed,  // The receiver is no longer the leader, and may have logged the request.
+    kMissing,  // A status query found that the leader is not working on the request.
+    /// A status query found that the request is waiting for work that is making progress.
+    kInProgress,
+    kUnknown,  // The leader cannot tell whether an earlier attempt was executed.
   };
   NodeId requester = 0;
   RequestId id;
   uint32_t attempt = 0;
   Status status = Status::kDone;
-  std::shared_ptr<const Outcome> outcome;      // not null exactly with kDone; owns its values
-  std::shared_ptr<const StepReply> step = {};  // with kDone, if the request was a step
+  /// The result, which owns its values. It is set if and only if the status is kDone.
+  std::shared_ptr<const Outcome> outcome;
+  /// Set if the status is kDone and the request was a transaction step.
+  std::shared_ptr<const StepReply> step = {};
 };
 
 /// Carries a transaction step, or its result, between the shards of one node. Only the shard that a
 /// partition belongs to knows the way to its leader.
 struct StepMail {
-  uint16_t to = 0;  // both are partitions
+  uint16_t to = 0;  // `to` and `from` are partition numbers.
   uint16_t from = 0;
   uint64_t call = 0;
   std::variant<ExecuteRequest, ExecuteReply> content;

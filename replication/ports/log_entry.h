@@ -29,8 +29,8 @@ struct LogPosition {
 
 /// Identifies an atomic request across retries.
 struct RequestId {
-  uint64_t source = 0;  // random; one for each shard and each start of the node that forwards
-  Stamp sequence = 0;   // increases at its source, and follows that node's clock
+  uint64_t source = 0;  // A random id for the forwarding shard, chosen each time its node starts.
+  Stamp sequence = 0;  // An increasing number based on the forwarding node's clock.
 
   friend constexpr auto operator<=>(const RequestId&, const RequestId&) = default;
 };
@@ -38,8 +38,9 @@ struct RequestId {
 /// The reply to an executed request. A later leader returns it instead of executing a retry.
 struct LoggedReply {
   RequestId request;
-  Stamp finished_below = 0;  // the source retries no request of this partition below this sequence
-  Value outcome;             // from encode_outcome(); empty if the reply was too large to keep
+  /// The source will not retry requests on this partition with lower sequence numbers.
+  Stamp finished_below = 0;
+  Value outcome;  // The result of encode_outcome(), or empty if the reply was too large to keep.
 };
 
 /// The limits of what a replica remembers. It cannot tell whether a request with a sequence up to
@@ -57,9 +58,10 @@ struct HistoryHorizon {
 
 /// What an entry does to one key. Applying it is a merge, so it may be applied more than once.
 struct KeyEffect {
-  KeyHolder key;  // a full key; its partition is not stored or sent
-  Value record;   // owned; an encoded State, which is the key's full state or a delta
-  Dot highest;    // the highest dot of the key after the entry
+  /// The key, including its database prefix. Its partition is neither stored nor sent.
+  KeyHolder key;
+  Value record;  // The encoded full state or delta, which owns its bytes.
+  Dot highest;  // The key's highest dot after the entry is applied.
   /// Zero if `record` is a full state. Otherwise it is a delta, whose context lists the dots that
   /// were added or removed. The delta then holds all that `through.actor` did to the key after the
   /// timestamp `after`, up to `through.stamp`.
@@ -78,8 +80,8 @@ inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
 
 /// Identifies one attempt of a cross-partition transaction (docs/design/two-phase-commit.md).
 struct TransactionId {
-  uint16_t home = 0;    // the partition whose leader coordinates it
-  uint64_t number = 0;  // counts up from a random number in each term
+  uint16_t home = 0;  // The partition whose leader coordinates the transaction.
+  uint64_t number = 0;  // A counter that starts at a random value in each term.
 
   friend constexpr auto operator<=>(const TransactionId&, const TransactionId&) = default;
 };
@@ -87,24 +89,25 @@ struct TransactionId {
 /// A participant's promise to apply these effects if the transaction commits.
 struct PrepareRecord {
   TransactionId transaction;
-  std::vector<KeyEffect> effects;  // sorted by key hash; one for each key
+  std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
 };
 
 /// A coordinator's decision to commit. Aborts are not logged in the home partition.
 struct DecisionRecord {
   TransactionId transaction;
   RequestId request;
-  std::vector<uint16_t> participants;  // the partitions that have a PrepareRecord
+  std::vector<uint16_t> participants;  // The partitions that have logged a PrepareRecord.
 };
 
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
-  Term previous_term = 0;          // the term of the entry before it
-  bool must_sync = false;          // a request asked for DW
-  std::vector<KeyEffect> effects;  // sorted by key hash; one for each key
+  Term previous_term = 0;  // The term of the preceding entry.
+  bool must_sync = false;  // True if a request in the batch asked for a synced write (DW).
+  std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
   std::vector<LoggedReply> replies;
-  std::vector<Dot> observed_sets;  // SETs from outside the log whose values the requests read
+  /// The plain SETs, written outside the log, whose values the requests read.
+  std::vector<Dot> observed_sets;
   std::vector<PrepareRecord> prepared;
   /// The prepared transactions that end here. Those that commit have their effects in `effects`.
   std::vector<TransactionId> resolved;
@@ -130,8 +133,9 @@ using SharedEntry = std::shared_ptr<const LogEntry>;
 
 /// The part of a log that has been dropped because a majority has durably applied it.
 struct LogBase {
-  LogPosition position;    // of the last dropped entry
-  HistoryHorizon horizon;  // covers the replies and observed SETs of all dropped entries
+  LogPosition position;  // The position of the last dropped entry.
+  /// The upper bound of the replies and observed SETs in all dropped entries.
+  HistoryHorizon horizon;
 
   friend bool operator==(const LogBase&, const LogBase&) = default;
 };
@@ -139,8 +143,9 @@ struct LogBase {
 /// A replica's promise to accept no entries from the leaders of earlier terms.
 struct TermPromise {
   Term term = 0;
-  NodeId leader = 0;   // the only node that may lead in this term
-  uint64_t epoch = 0;  // the partition's Epoch in which the term began; the term ends with it
+  NodeId leader = 0;  // The only node that may lead in this term.
+  /// The partition epoch in which the term began. The term ends when the epoch changes.
+  uint64_t epoch = 0;
 
   friend bool operator==(const TermPromise&, const TermPromise&) = default;
 };

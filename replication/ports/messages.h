@@ -10,70 +10,76 @@
 
 namespace kindred {
 
-/// Names a request at the node that sent it; the reply carries it back. Zero is never used.
+/// Identifies a request at the node that sent it, and is echoed in the reply. Zero is never a valid
+/// id.
 using MessageId = uint64_t;
 
-/// How safely a copy holds a write. Ordered: each includes the ones before it.
+/// How durably a replica holds a write. Each level includes the previous ones.
 enum class Durability : uint8_t {
-  kMemory = 0,  // in the node's memory
-  kLogged = 1,  // written to the engine's log, not synced
+  kMemory = 0,  // The write is only in the node's memory.
+  kLogged = 1,  // The write is in the storage engine's log, but not synced to disk.
   kSynced = 2,
 };
 
-/// Peer messages. Views and pointers in them are good only during the call that hands them over
-/// (send, receive). A record is a State in its canonical encoding (protocol/record).
+/// The messages between nodes. Their views and pointers are valid only during the send or receive
+/// call. A record is a State in its canonical encoding (protocol/record).
 
-/// The state of a partition's owners that a node goes by: the epoch in which they or their move's
-/// phase last changed, generation first. Requests carry their sender's; a receiver that goes by
-/// another one does nothing with them (docs/design/ring-changes.md).
+/// The version of the cluster configuration in which a partition's replicas, or the phase of its
+/// move, last changed. Each request carries its sender's epoch, and a receiver in a different epoch
+/// refuses it (docs/design/ring-changes.md).
 using Epoch = uint64_t;
 
-/// Numbers an agreement of a partition's owners to reap; 0: none yet. A higher one came later.
+/// Identifies a reap round, in which a partition's replicas agree to remove tombstones. Later
+/// rounds have higher numbers, and 0 means that there has been none.
 using Round = uint64_t;
 
-/// Where the sender of states stands with their partition's rounds (docs/design/reaping.md).
+/// The reap round numbers that accompany replicated states, so that deleted data cannot return
+/// after its tombstones are removed (docs/design/reaping.md).
 struct Rounds {
-  Round committed = 0;  // the last one that the sender knows to be agreed
-  Round clean = 0;      // the states show nothing that a round up to this one reaped
+  Round committed = 0;  // The last reap round that the sender knows to be committed.
+  Round clean = 0;  // The states contain nothing that was removed by reap rounds up to this one.
 
   friend bool operator==(const Rounds&, const Rounds&) = default;
 };
 
-/// Stands in place of the record of a large collection: whoever wants it asks for what differs
-/// (DifferenceFetch). It is no record, so decoding it fails.
+/// A placeholder that is sent instead of a large collection's record. The receiver fetches the
+/// differences with DifferenceFetch. The placeholder cannot be decoded as a record.
 inline constexpr std::string_view kRecordLeftOut = "\x03";
 
-/// "Merge this state into your copy and say when you hold it."
+/// Asks a node to merge a state into its replica and to acknowledge once the result is stored.
 struct Replicate {
   MessageId id = 0;
   Epoch epoch = 0;
   Rounds rounds;
-  KeyRef key;  // hint_for: to be kept as a hint
+  KeyRef key;  // If `key.hint_for` is set, the receiver stores the state as a hint for that node.
   std::string_view record;
   Durability durability = Durability::kMemory;
-  bool is_repair = false;  // read repair, fill: wants no answer where id is 0
+  /// True for a repair rather than a new write. No acknowledgement is sent if `id` is 0.
+  bool is_repair = false;
 };
 
 enum class AckStatus : uint8_t {
   kStored = 0,
-  kFilling,   // stored, but the copy does not count
-  kNotOwner,  // not stored: the sender's ring is not ours
-  kFailed,    // not stored: the engine refused
-  kRefused,   // not stored: record damaged, or a write at or below the flush stamp
+  /// The write is stored, but the replica is bootstrapping and does not count towards the quorum.
+  kFilling,
+  kNotOwner,  // The receiver has no usable replica of the partition.
+  kFailed,  // The storage engine refused the write.
+  kRefused,  // The record is corrupt, or the write is older than the last flush.
   kOverloaded,
-  kStale,    // not stored: the sender goes by an earlier epoch than this node
-  kBehind,   // not stored: by a later one
-  kUnclean,  // not stored: the state may show what has been reaped since
+  kStale,  // The write was refused because the sender's epoch is older than the receiver's.
+  kBehind,  // The write was refused because the receiver's epoch is older than the sender's.
+  kUnclean,  // The write was refused because it may contain data that has since been reaped.
 };
 
 struct ReplicateAck {
   MessageId id = 0;
   AckStatus status = AckStatus::kStored;
   Durability durability = Durability::kMemory;
-  Dot highest;             // the highest dot that the copy held before, including unapplied entries
-  Round round = 0;         // kUnclean: the last one that the copy knows to be agreed
-  Term term = 0;           // the replica's term when it merged the write
-  bool is_leader = false;  // the replica was the established leader of that term
+  /// The replica's highest dot for the key before this write, including unapplied log entries.
+  Dot highest;
+  Round round = 0;  // With kUnclean, the last reap round that the replica knows to be committed.
+  Term term = 0;  // The replica's leader term when it merged the write.
+  bool is_leader = false;  // True if the replica was the established leader of that term.
 };
 
 /// Asks for a key's digest, or its full state.
@@ -82,10 +88,13 @@ struct Fetch {
   Epoch epoch = 0;
   KeyRef key;
   bool full_state = false;
-  bool from_hints = false;     // of the receiver's hints, as a fallback; not of its copy
-  bool unless_large = false;   // beside full_state: kRecordLeftOut will do
-  bool is_undecided = false;   // set by the receiver for its FetchReply; never sent
-  bool is_leaderless = false;  // the read has fallen back, and waits for no prepared transaction
+  bool from_hints = false;  // If true, the receiver acts as a fallback node and reads its hints.
+  /// If true, the receiver may send kRecordLeftOut instead of a large collection's full state.
+  bool unless_large = false;
+  /// The receiver sets this for FetchReply::is_undecided. It is never transmitted.
+  bool is_undecided = false;
+  /// True if the read is proceeding without a leader and must not wait for prepared transactions.
+  bool is_leaderless = false;
 };
 
 enum class FetchStatus : uint8_t {
@@ -94,9 +103,9 @@ enum class FetchStatus : uint8_t {
   kNotOwner,
   kFailed,
   kOverloaded,
-  kStale,   // the sender goes by an earlier epoch than this node
-  kBehind,  // by a later one
-  kNoHint,  // from_hints: it holds none, so it knows nothing of the key
+  kStale,  // The sender's epoch is older than the receiver's.
+  kBehind,  // The receiver's epoch is older than the sender's.
+  kNoHint,  // The fallback node has no hint for the key.
 };
 
 struct FetchReply {
@@ -104,16 +113,19 @@ struct FetchReply {
   Rounds rounds;
   FetchStatus status = FetchStatus::kOk;
   bool has_record = false;
-  bool is_undecided = false;  // an entry for the key is pending, and no leader could decide it
+  /// True if the key has a pending log entry that no leader could commit or discard.
+  bool is_undecided = false;
   Digest digest = 0;
-  std::string_view record;  // has_record; empty for a key never written
+  /// The encoded state if `has_record` is set. It is empty for a key that was never written.
+  std::string_view record;
 };
 
 /// A key with its stored state.
 struct RangeEntry {
   KeyRef key;
   std::string_view record;
-  /// Not 0: the record is a Collection::outline(), and this is the key's digest. Never sent.
+  /// The key's digest if `record` is only a summary of a collection, and otherwise 0. It is never
+  /// transmitted.
   Digest outlined = 0;
 
   bool is_left_out() const { return record == kRecordLeftOut; }
@@ -121,51 +133,56 @@ struct RangeEntry {
 
 /// A message about a partition's leader or log. The receiver routes it by its partition.
 struct LeaderMessage {
-  MessageId id = 0;  // names the transfer if the message is large; see LargeRecordPorts::moved_us()
+  /// Identifies the transfer of a large message; see LargeRecordPorts::moved_us().
+  MessageId id = 0;
   Epoch epoch = 0;
   Rounds rounds;
   uint16_t partition = 0;
   const LeaderMessageBody* body = nullptr;
 };
 
-/// A request handed to a replica of its key. Never passed on again, never coordinated twice.
+/// A client request that is forwarded to another node for coordination. The receiver runs or
+/// refuses it, and never forwards it to another coordinator.
 struct PassOn {
   MessageId id = 0;
   Epoch epoch = 0;
   const Operation* operation = nullptr;
-  bool as_fallback = false;  // no whole primary is in the sender's reach
+  bool as_fallback = false;  // True if the sender cannot reach a fully bootstrapped replica.
 };
 
 enum class PassOnStatus : uint8_t {
-  kDone = 0,    // the outcome is the request's
-  kRefused,     // nothing was done: not an owner, or not whole; try another
-  kOverloaded,  // nothing was done
-  kStale,       // nothing was done: the sender goes by an earlier epoch than this node
-  kBehind,      // nothing was done: by a later one
+  kDone = 0,  // The request ran, and the reply holds its outcome.
+  kRefused,  // The receiver cannot coordinate the request, so the sender should try another node.
+  kOverloaded,  // The request did not run because the receiver is overloaded.
+  kStale,  // The request did not run because the sender's epoch is older.
+  kBehind,  // The request did not run because the receiver's epoch is older.
 };
 
 struct PassOnReply {
   MessageId id = 0;
   PassOnStatus status = PassOnStatus::kDone;
-  const Outcome* outcome = nullptr;  // kDone
+  const Outcome* outcome = nullptr;  // Set if the status is kDone.
 };
 
-/// Asks for the part of a partition's keys after a position (fill, SCAN).
+/// Asks for a page of a partition's keys, for example for a bootstrap or SCAN.
 struct FetchRange {
   MessageId id = 0;
   Epoch epoch = 0;
   uint16_t partition = 0;
   uint16_t from_slot = 0;
-  uint64_t from_hash = 0;      // first hash in from_slot
-  std::string_view after_key;  // strictly after this key among those of from_hash; empty: none
+  uint64_t from_hash = 0;  // The first key hash to return within `from_slot`.
+  /// If not empty, the page starts strictly after this key among the keys with hash `from_hash`.
+  std::string_view after_key;
   uint32_t entries_max = 0;
   uint32_t bytes_max = 0;
-  bool values_wanted = true;            // false: siblings come with empty values (SCAN)
-  NodeId hint_for = 0;                  // hints kept for that node, not the copy; never sent
-  uint16_t last_slot = kSlotCount - 1;  // no key behind this slot and hash
+  bool values_wanted = true;  // If false, siblings are returned with empty values, as SCAN needs.
+  /// If not 0, the hints for this node are read instead of the replica. It is never transmitted.
+  NodeId hint_for = 0;
+  /// `last_slot` and `last_hash` are the inclusive end of the range.
+  uint16_t last_slot = kSlotCount - 1;
   uint64_t last_hash = ~uint64_t{0};
-  /// A store may put kRecordLeftOut for a huge collection. Whoever asked gets its outline
-  /// (RangeEntry). Never sent.
+  /// If true, storage may return kRecordLeftOut for a huge collection, and the shard substitutes a
+  /// summary (see RangeEntry). The flag is never transmitted.
   bool takes_outlines = false;
 };
 
@@ -174,37 +191,39 @@ struct FetchRangeReply {
   Rounds rounds;
   FetchStatus status = FetchStatus::kOk;
   uint16_t partition = 0;
-  bool done = false;  // nothing in the partition after the last entry
+  bool done = false;  // True if the partition has no keys after the last entry.
   std::span<const RangeEntry> entries;
-  /// For a bootstrap: the page counts only if the requester's log has reached this position.
+  /// A bootstrapping replica may rely on the page only once its log has reached this position.
   LogPosition log = {};
 };
 
-/// Asks for nodes of a copy's Merkle tree (anti-entropy).
+/// Asks for node hashes from a replica's Merkle tree during anti-entropy.
 struct TreeFetch {
   MessageId id = 0;
   Epoch epoch = 0;
   uint16_t partition = 0;
-  Stamp flush_stamp = 0;  // what is dead at the sender; copies compare only under the same flush
+  /// The sender's last flush. Replicas compare trees only if they agree on it.
+  Stamp flush_stamp = 0;
   uint8_t level = 0;
-  std::span<const uint32_t> nodes;  // of that level, ascending, each once
+  /// The indexes of the requested tree nodes at `level`, in strictly ascending order.
+  std::span<const uint32_t> nodes;
 };
 
 struct TreeReply {
   MessageId id = 0;
   FetchStatus status = FetchStatus::kOk;
   uint8_t leaf_level = 0;
-  uint64_t keys = 0;  // in the copy
+  uint64_t keys = 0;  // The number of keys in the replica.
   std::span<const uint64_t> hashes;
 };
 
-/// Asks which keys a copy has in a span of its stored order, and in which states.
+/// Asks a replica for the keys in a range and the digests of their states.
 struct KeyDigestsFetch {
   MessageId id = 0;
   Epoch epoch = 0;
   uint16_t partition = 0;
   Stamp flush_stamp = 0;
-  uint16_t from_slot = 0;  // from here: as FetchRange
+  uint16_t from_slot = 0;  // The range is specified as in FetchRange.
   uint64_t from_hash = 0;
   uint16_t last_slot = 0;
   uint64_t last_hash = 0;
@@ -214,89 +233,96 @@ struct KeyDigestsFetch {
 
 struct StateDigest {
   KeyRef key;
-  Digest digest = 0;  // 0: a flush made dead what is stored
+  Digest digest = 0;  // The state's digest, or 0 if the stored record has been flushed.
 };
 
 struct KeyDigestsReply {
   MessageId id = 0;
   FetchStatus status = FetchStatus::kOk;
-  bool done = false;  // nothing in the span after the last entry
+  bool done = false;  // True if the range has no keys after the last entry.
   std::span<const StateDigest> entries;
 };
 
-/// What is to become of a key where it still is as the digest says.
+/// A key that a reap round will clean up, provided that its state still matches `digest`.
 struct ReapItem {
   KeyRef key;
   Digest digest = 0;
-  bool is_drop = false;  // the key goes; else its context loses actors of the past
+  /// If true, the key is erased. Otherwise obsolete actors are pruned from its context.
+  bool is_drop = false;
 };
 
 enum class RoundPart : uint8_t {
-  kPrepare = 0,  // to the owners: hold the items as they are now, safely, and say which
-  kBar,          // to all members: have no hint that is not clean for the round, and take none in
-  kCommit,       // to the owners: it is agreed
-  kAsk,          // to an owner: where does the partition stand?
+  kPrepare = 0,  // Asks each replica which of the items it holds durably with a matching digest.
+  /// Asks each member to confirm that it has no hint from before the round and will accept none.
+  kBar,
+  kCommit,  // Tells each replica that the round is committed.
+  kAsk,  // Asks a replica for the partition's current reap round.
 };
 
-/// Asks something of a reap round.
+/// A request in the reap round protocol, which removes tombstones (docs/design/reaping.md).
 struct RoundCall {
   MessageId id = 0;
   RoundPart part = RoundPart::kPrepare;
   Epoch epoch = 0;
-  uint64_t document = 0;  // the version that the caller goes by
+  uint64_t document = 0;  // The sender's version of the cluster configuration.
   uint16_t partition = 0;
   Round round = 0;
-  Round base = 0;                   // agreed before it
-  std::span<const ActorId> in_use;  // kCommit: the owners' actors, ascending
-  std::span<const ReapItem> items;  // kPrepare, kCommit
+  Round base = 0;  // The last round that was committed before `round`.
+  std::span<const ActorId> in_use;  // For kCommit, the replicas' current actors in ascending order.
+  std::span<const ReapItem> items;  // For kPrepare and kCommit, the keys to clean up.
 };
 
 enum class RoundStatus : uint8_t {
   kOk = 0,
-  kNotNow,   // not whole, in transition, or by another document
-  kHints,    // kBar: it has hints of the partition, or a copy to hand over
-  kUnequal,  // kPrepare: it holds no item as it was told
-  kFailed,   // the engine refused
+  kNotNow,  // The replica is bootstrapping or moving, or has a different cluster configuration.
+  kHints,  // The node still has hints for the partition or a replica to hand off.
+  kUnequal,  // None of the items matches the replica's state.
+  kFailed,  // The storage engine reported an error.
 };
 
 struct RoundReply {
   MessageId id = 0;
   RoundStatus status = RoundStatus::kOk;
   Rounds rounds;
-  ActorId actor = 0;        // kPrepare: the copy's
-  std::string_view agreed;  // kPrepare: a byte an item, 1 where it is as told
+  ActorId actor = 0;  // In a reply to kPrepare, the replica's actor.
+  /// In a reply to kPrepare, one byte for each item, which is 1 if the item matches.
+  std::string_view agreed;
 };
 
-/// What is said of a client that waits for a key.
+/// The status of a client that is blocked on a key.
 enum class AwaitPart : uint8_t {
-  kBegin = 0,  // it tried, and there was nothing for it
-  kStill,      // some time later: it waits as before
-  kEnd,        // it waits no more
+  kBegin = 0,  // The client found nothing and has started to wait.
+  kStill,  // The client is still waiting. This is sent periodically.
+  kEnd,  // The client has stopped waiting.
 };
 
-/// "A client of mine waits until this key holds something for it" (docs/design/waiting.md). What
-/// comes is Wakes, any number of them: each says no more than that it is worth a try.
+/// Tells a replica that a client is blocked on a key (docs/design/waiting.md). The replica responds
+/// with any number of Wake messages, each of which only means that the client should retry.
 struct Await {
-  MessageId id = 0;  // names the wait at its node; the top byte is the worker's that has the client
+  /// Identifies the wait on the client's node. The top byte is the index of the client's worker.
+  MessageId id = 0;
   AwaitPart part = AwaitPart::kBegin;
-  uint8_t type = 0;    // of the elements that it wants
-  bool takes = true;   // them: one is for one client; else it reads them, as all others may
-  uint64_t since = 0;  // grows with the cluster clock: who came first is served first
-  Stamp seen = 0;      // it wants those that were written after it
+  uint8_t type = 0;  // The type of collection that the client waits for.
+  /// True if the client consumes an element, like BLPOP, and false if it only reads, like XREAD.
+  bool takes = true;
+  /// When the client blocked, based on the cluster clock. Earlier clients are served first.
+  uint64_t since = 0;
+  Stamp seen = 0;  // The client wants only elements that were written after this timestamp.
   KeyRef key;
 };
 
 struct Wake {
-  MessageId id = 0;  // the wait's
+  MessageId id = 0;  // The Await::id of the client to wake.
 };
 
 enum class DifferencePart : uint8_t {
-  kPage = 0,  // answer the question, by the snapshot that the first page of this id took
-  kEnd,       // that snapshot is not needed any more. Not answered
-  kInvite,    // catch up with the sender, and say when that is stored
+  kPage = 0,  // Asks for a page of differences from the snapshot that was taken for the first page.
+  kEnd,  // Releases the snapshot. There is no reply.
+  /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
+  kInvite,
 };
 
-/// Of a copy that catches up with another one's large collection
+/// A request from a replica that is synchronising a large collection with the receiver
 /// (docs/design/large-collections.md).
 struct DifferenceFetch {
   MessageId id = 0;
@@ -304,19 +330,23 @@ struct DifferenceFetch {
   KeyRef key;
   DifferencePart part = DifferencePart::kPage;
   uint32_t page = 0;
-  Stamp dead_up_to = 0;            // by a flush; copies compare only under the same
-  std::string_view known = {};     // the record of the asker's head
-  std::string_view question = {};  // DifferenceWalk
+  /// The key's last flush. Replicas compare collections only if they agree on it.
+  Stamp dead_up_to = 0;
+  std::string_view known = {};  // The requester's encoded context and floor.
+  std::string_view question = {};  // The query that the requester's DifferenceWalk produced.
 };
 
 struct DifferenceReply {
   MessageId id = 0;
   Rounds rounds = {};
-  FetchStatus status = FetchStatus::kOk;  // to kInvite, kFilling: it is still at it
+  /// In a reply to kInvite, `kFilling` means that the catch-up is still running.
+  FetchStatus status = FetchStatus::kOk;
   uint32_t page = 0;
-  uint8_t type = kTypeString;      // of the collection; kTypeString: none, the record is all
-  Digest digest = 0;               // of the snapshot
-  std::string_view verdicts = {};  // DifferencePage
+  /// The collection's type, or kTypeString if the key is not a large collection and `record` is its
+  /// full state.
+  uint8_t type = kTypeString;
+  Digest digest = 0;  // The digest of the snapshot.
+  std::string_view verdicts = {};  // The encoded comparison results (see DifferencePage).
   std::string_view record = {};
 };
 
@@ -325,8 +355,8 @@ using Message =
                  FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
                  RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply>;
 
-/// std::visit(), which jumps through a table of functions. The messages of plain reads and writes
-/// are nearly all, and go straight to `visitor`.
+/// Works like std::visit(), but tests for the four most common message types first, which avoids an
+/// indirect call.
 template <typename Visitor>
 decltype(auto) visit_message(Visitor visitor, const Message& message) {
   if (const auto* write = std::get_if<Replicate>(&message)) {

@@ -14,28 +14,31 @@ namespace kindred {
 
 class Collection;
 
-/// The reserved KeyRef::hint_for of a partition's round mark: where its reaping stands at this
-/// node.
+/// The reserved value of KeyRef::hint_for under which a partition's RoundMark is stored.
 inline constexpr NodeId kRoundMarks = ~NodeId{0};
-/// The reserved KeyRef::hint_for of the records of a partition's log (docs/design/leader.md).
+/// The reserved value of KeyRef::hint_for under which a partition's log is stored
+/// (docs/design/leader.md).
 inline constexpr NodeId kLogRecords = kRoundMarks - 1;
 
-/// A key with what is derived from it (protocol/record makes these). Views somebody's bytes.
+/// A non-owning view of a key, with its hash, hash slot and partition. protocol/record creates
+/// these.
 struct KeyRef {
   std::string_view key;
   uint64_t hash = 0;
   uint16_t slot = 0;
   uint16_t partition = 0;
-  /// Above the KeyRouter, where `key` is a name: the number of its database. Below, where it is a
-  /// full key: 0.
+  /// The client's database number, until the KeyRouter turns the key name into a stored key that
+  /// includes the database. After that it is 0.
   uint8_t database = 0;
-  bool is_routed = false;  // above the KeyRouter: the name may not be the full key
-  /// 0: the node's copy of the key. Else the hint of it that is kept for that node, which to the
-  /// store is another key.
+  /// True if the key still has to pass through the KeyRouter, because its stored key may differ
+  /// from its name.
+  bool is_routed = false;
+  /// The target node if this refers to a hint, or 0 for the local replica's record. Storage treats
+  /// each hint as a separate key.
   NodeId hint_for = 0;
 
-  /// What the round marks of a partition, and of those with the same slots in other layers, are
-  /// stored under, which no client's key is.
+  /// Returns the internal key that stores the RoundMark of every partition with the same hash slots
+  /// as `partition`.
   static KeyRef round_mark(PartitionIndex partition, const KeyPartitions& partitions) {
     KeyRef key;
     key.slot = partitions.slots_of(partition).first;
@@ -43,8 +46,8 @@ struct KeyRef {
     key.hint_for = kRoundMarks;
     return key;
   }
-  /// The key of a record of the partition's log. Records, also of different layers, differ by
-  /// `number`.
+  /// Returns the internal key of a log record. `number` must be unique across all partitions that
+  /// cover the same hash slots.
   static KeyRef log_record(PartitionIndex partition, const KeyPartitions& partitions,
                            uint64_t number) {
     KeyRef key = round_mark(partition, partitions);
@@ -52,22 +55,23 @@ struct KeyRef {
     key.hint_for = kLogRecords;
     return key;
   }
-  /// Whether it names one of these two, and no key of a client.
+  /// Returns true if the key names a RoundMark or a log record rather than client data.
   bool is_internal() const { return hint_for >= kLogRecords; }
 };
 
 enum class OpKind : uint8_t {
-  kRead = 1,   // DGET, GET and all that only look: a quorum read
-  kReadLocal,  // DGET ... LOCAL: this node's copy alone
-  kPut,        // DPUT
-  kRemove,     // DDEL
-  kSet,        // plain SET: a register write, no read
-  kModify,     // an atomic command, which the partition's leader executes
-  kExplain,    // DEXPLAIN: every replica's state
-  kSpread,     // WAIT: push the current state to all primaries and count their copies
+  kRead = 1,  // A quorum read, such as GET or DGET.
+  kReadLocal,  // DGET ... LOCAL, which reads only this node's replica.
+  kPut,  // DPUT, which writes a version with a causal context.
+  kRemove,  // DDEL, which removes the versions that a causal context covers.
+  kSet,  // A plain SET, which is a last-write-wins write by default.
+  kModify,  // An atomic command, which the partition's leader executes.
+  kExplain,  // DEXPLAIN, which reports the state on every replica.
+  /// WAIT, which sends the current state to all replicas and counts their acknowledgements.
+  kSpread,
 };
 
-/// Whether it asks a quorum and writes nothing: it may run at two nodes.
+/// Returns true for quorum reads, which are safe to run on more than one node.
 inline bool is_read(OpKind kind) {
   return kind == OpKind::kRead || kind == OpKind::kExplain;
 }
@@ -77,64 +81,74 @@ constexpr bool is_write(OpKind kind) {
          kind == OpKind::kModify;
 }
 
-/// Those of strings are packed and unpacked by types/string_change.h.
+/// The kinds of atomic command. types/string_change.h encodes and decodes the arguments of the
+/// string commands.
 enum class Modification : uint8_t {
   kNone = 0,
-  kSet,               // SET with NX, XX, GET, KEEPTTL; SETNX, GETSET
+  kSet,  // SETNX, GETSET, and SET with NX, XX, GET or KEEPTTL.
   kDelete,            // DEL, UNLINK
   kGetDelete,         // GETDEL
   kAppend,            // APPEND
   kSetRange,          // SETRANGE
   kIncrement,         // INCR, DECR, INCRBY, DECRBY
   kIncrementByFloat,  // INCRBYFLOAT
-  kExpire,            // EXPIRE family, GETEX with a time; keeps every sibling
+  kExpire,  // The EXPIRE commands and GETEX with a TTL. They keep all siblings.
   kPersist,           // PERSIST, GETEX PERSIST
-  kBitfield,          // SETBIT, BITFIELD; value: what encode_bitfield() made, as is the outcome's
-  kProcedure,  // a script, EXEC or multi-key command; value: for ShardPorts::make_procedure()
-  kElements,   // on a hash or set; value: what encode_request() made
-  kCarry,  // of a kPut: merges what the key was at its old place (Regrouping); value: that record
+  kBitfield,  // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
+  /// A script, EXEC or multi-key command. ShardPorts::make_procedure() decodes the operation's
+  /// value.
+  kProcedure,
+  kElements,  // A write to a collection. The operation's value comes from encode_request().
+  /// Used with kPut to migrate a key. The operation's value is the record from the key's old
+  /// location.
+  kCarry,
 };
 
 /// Bits of Operation::flags.
 namespace op_flag {
-inline constexpr uint16_t kIfAbsent = 1;           // NX
-inline constexpr uint16_t kIfPresent = 2;          // XX
-inline constexpr uint16_t kReturnOld = 4;          // GET: the outcome's value is the old one
-inline constexpr uint16_t kKeepExpiry = 8;         // KEEPTTL
+inline constexpr uint16_t kIfAbsent = 1;  // The NX option of SET.
+inline constexpr uint16_t kIfPresent = 2;  // The XX option of SET.
+inline constexpr uint16_t kReturnOld = 4;  // The GET option of SET, which returns the old value.
+inline constexpr uint16_t kKeepExpiry = 8;  // The KEEPTTL option of SET.
 inline constexpr uint16_t kExpireIfNone = 16;      // EXPIRE NX
 inline constexpr uint16_t kExpireIfAny = 32;       // EXPIRE XX
 inline constexpr uint16_t kExpireIfLater = 64;     // EXPIRE GT
 inline constexpr uint16_t kExpireIfEarlier = 128;  // EXPIRE LT
-// kRead: the outcome's state is wanted as it is (DGET), not what a resolver makes of it.
+// Makes a read return all siblings, as DGET does, without applying the conflict resolver.
 inline constexpr uint16_t kWantState = 256;
-// Beside kWantState: what a resolver makes of it in the outcome's value, if it makes one (COPY).
+// With kWantState, also returns the conflict resolver's result, if any, in Outcome::value. COPY
+// uses this.
 inline constexpr uint16_t kWantResolved = 512;
-// With kWantState and kWithoutValues (WATCH): for a large collection the outcome may be
-// `is_answered`, with the key's witness() in `integer`. Only reads have this flag, so it shares a
-// write's bit.
+// WATCH combines this with kWantState and kWithoutValues. For a large collection, the outcome may
+// then be `is_answered`, with the key's version fingerprint in `integer`. The flag applies only to
+// reads, so it reuses a write flag's bit.
 inline constexpr uint16_t kWantFingerprint = 8;
-// kRead: the value holds a question (encode_question()), and the answer is wanted, not the state's
-// values.
+// Makes a read evaluate the query in Operation::value (see encode_question()) and return its result
+// instead of the key's values.
 inline constexpr uint16_t kWantAnswer = 1024;
-// kRead: the outcome's state is wanted without its values (EXISTS, TTL).
+// Makes a read return the state without its values, which is enough for EXISTS and TTL.
 inline constexpr uint16_t kWithoutValues = 2048;
-// kModify that takes elements: where others have waited for the key it finds nothing.
+// Makes a pop find nothing if other clients are already blocked on the key, so that it cannot
+// overtake them.
 inline constexpr uint16_t kBehindOthers = 4096;
-// Of a write: Outcome::effects is wanted.
+// Makes a write fill in Outcome::effects.
 inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag
 
-/// Bits of Outcome::effects: what a write did that its reply does not show, for keyspace events.
+/// The bits of Outcome::effects. They report side effects that keyspace events need but the reply
+/// does not show.
 namespace effect {
-inline constexpr uint8_t kCreated = 1;    // the key was not there
-inline constexpr uint8_t kRemoved = 2;    // it is not there any more
-inline constexpr uint8_t kOnTheSide = 4;  // XADD trimmed; a read or a claim made its consumer
-inline constexpr uint8_t kUnchanged = 8;  // bits were set to what they were
-inline constexpr unsigned kShift = 4;     // where they stand among an outcome's flags on the wire
+inline constexpr uint8_t kCreated = 1;  // The write created the key.
+inline constexpr uint8_t kRemoved = 2;  // The write removed the key.
+/// XADD trimmed the stream, or a group read or claim created a consumer.
+inline constexpr uint8_t kOnTheSide = 4;
+inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
+/// The position of these bits within an encoded outcome's flags.
+inline constexpr unsigned kShift = 4;
 }  // namespace effect
 
-/// Quorum of one request. kAsConfigured: the directive, capped at the number of members; a number
-/// given on the command is not capped.
+/// The quorum that a request asks for. kAsConfigured selects the configured value, capped at the
+/// number of replicas. A number given in the command is not capped.
 struct QuorumSpec {
   static constexpr uint8_t kAsConfigured = 0xff;
   uint8_t r = kAsConfigured;
@@ -142,38 +156,43 @@ struct QuorumSpec {
   uint8_t dw = kAsConfigured;
   uint8_t pr = 0;
   uint8_t pw = 0;
-  uint32_t timeout_ms = 0;  // 0: request-timeout-ms
+  uint32_t timeout_ms = 0;  // The request's timeout, or 0 to use `request-timeout-ms`.
 
   bool as_configured() const {
     return r == kAsConfigured && w == kAsConfigured && dw == kAsConfigured && pr == 0 && pw == 0;
   }
 };
 
-/// One request on one key: the envelope in which a typed request of replication/types travels. Its
-/// views (key, borrowed values) must hold until submit() returns.
+/// One request on one key. It wraps the type-specific requests of replication/types. The key and
+/// any borrowed value must remain valid until submit() returns.
 struct Operation {
   OpKind kind = OpKind::kRead;
   Modification modification = Modification::kNone;
   uint16_t flags = 0;
   KeyRef key;
   Value value;
-  uint64_t expire_at_ms = 0;  // cluster clock, absolute; 0: none
-  int64_t integer = 0;        // for the accessors below, types/string_change.h and codecs alone
+  /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
+  uint64_t expire_at_ms = 0;
+  /// An argument whose meaning depends on the operation. Prefer the accessors below and in
+  /// types/string_change.h.
+  int64_t integer = 0;
   QuorumSpec quorum;
-  ClientContext context;  // kPut, kRemove; kSpread: single dots, the writes to be counted
+  /// The versions that DPUT or DDEL replaces, or the dots of the writes that WAIT waits for.
+  ClientContext context;
 
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
 
-  /// Of a kSpread: how many other copies it waits for.
+  /// Returns how many other replicas a WAIT operation waits for.
   int64_t copies_wanted() const { return integer; }
   void set_copies_wanted(int64_t copies) { integer = copies; }
 
-  /// Of a read, which has no expiry: when it was passed on, by the cluster clock; 0: it was not.
+  /// Returns the cluster time at which a read was forwarded, or 0 if it was not. Reads have no
+  /// expiry time, so that field is reused.
   uint64_t passed_on_ms() const { return expire_at_ms; }
   void set_passed_on_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
 
-  /// Await::since of the client that has waited for the elements which this takes; 0: none has.
-  /// It is kept in `integer`, negated.
+  /// Returns the Await::since of the blocked client that is retrying this operation, or 0 if the
+  /// client has not blocked. The value is stored negated in `integer`.
   uint64_t turn() const {
     const bool may_take =
         modification == Modification::kElements || modification == Modification::kProcedure;
@@ -184,38 +203,45 @@ struct Operation {
 
 enum class OutcomeCode : uint8_t {
   kOk = 0,
-  kNoReplicas,     // too few nodes are up; nothing was applied anywhere
-  kNoQuorumWrite,  // outcome unknown
+  kNoReplicas,  // Too few nodes are up. Nothing was applied.
+  kNoQuorumWrite,  // The write missed its quorum, and may or may not take effect.
   kNoQuorumRead,
-  kOverloaded,       // nothing applied
-  kNotAReplica,      // kReadLocal at a node without a copy
-  kNotWhole,         // kReadLocal at a filling copy is answered; this is for pass-on refusals only
-  kQuorumTooLarge,   // a number on the command is above N
-  kTooManySiblings,  // max-siblings; nothing applied
-  kCannotSync,       // DW asked of an engine that cannot sync; nothing applied
-  kStorageFailed,    // this node's engine refused; nothing applied here
+  kOverloaded,  // The node is overloaded. Nothing was applied.
+  kNotAReplica,  // A local read reached a node that has no replica of the key.
+  kNotWhole,  // The replica is still bootstrapping. No request currently returns this code.
+  kQuorumTooLarge,  // The command asked for a quorum larger than the replication factor.
+  kTooManySiblings,  // The key would exceed `max-siblings`. Nothing was applied.
+  /// The request asked for DW, but the storage engine cannot sync. Nothing was applied.
+  kCannotSync,
+  kStorageFailed,  // This node's storage engine failed. Nothing was applied on this node.
   kWrongType,
   kNotAnInteger,
   kNotAFloat,
-  kOverflow,       // increment or decrement would overflow
-  kNanOrInfinity,  // INCRBYFLOAT
-  kTooLong,        // value would exceed proto-max-bulk-len
+  kOverflow,  // An increment or decrement would overflow.
+  kNanOrInfinity,  // INCRBYFLOAT would produce NaN or infinity.
+  kTooLong,  // The value would exceed `proto-max-bulk-len`.
   kBadOffset,
-  kConflict,  // siblings that the keyspace's resolver makes no value of, and the value was needed
-  kStorageFull,  // this node's engine has no space, and no other node took over; nothing applied
-  kStorageReadOnly,  // the same where its device lets nothing be written
-  kTooManyElements,  // a collection would have more than kElementsMax; nothing applied
-  kBusyScript,       // a script has blocked the partition for too long; nothing applied
-  kBusyFunction,     // the same for a function
-  kKeyMoves,  // it has not reached its new place (Regrouping); nothing applied. Never between nodes
-  kRecordTooLarge,   // above kRecordBytesMax; nothing applied
-  kNoRoomForRecord,  // the coordinator's disk is not full, but would be; nothing applied
-  kKeyInDoubt,  // a prepared transaction has locked a key and lost its coordinator; nothing applied
-  kLocksLost,   // a transaction lost its locks in every attempt; nothing applied
+  /// The command needs a single value, but the keyspace's resolver could not resolve the siblings.
+  kConflict,
+  kStorageFull,  // This node's disk is full and no other node took over. Nothing was applied.
+  /// This node's disk is read-only and no other node took over. Nothing was applied.
+  kStorageReadOnly,
+  kTooManyElements,  // The collection would exceed kElementsMax elements. Nothing was applied.
+  kBusyScript,  // A script has been running for too long. Nothing was applied.
+  kBusyFunction,  // A function has been running for too long. Nothing was applied.
+  /// The key is still being migrated. Nothing was applied. This code is never sent between nodes.
+  kKeyMoves,
+  kRecordTooLarge,  // The record would exceed kRecordBytesMax. Nothing was applied.
+  kNoRoomForRecord,  // The record would fill the coordinator's disk. Nothing was applied.
+  /// The key is locked by a prepared transaction that has lost its coordinator. Nothing was
+  /// applied.
+  kKeyInDoubt,
+  kLocksLost,  // A transaction lost its locks in every attempt. Nothing was applied.
 };
 
-/// The parts of a quorum: any copies, primaries, synced copies.
-enum class QuorumPart : uint8_t { kCopies = 0, kPrimaries, kDurable };  // R or W, PR or PW, DW
+/// The requirements of a quorum: any nodes (R or W), primary replicas (PR or PW), and synced writes
+/// (DW).
+enum class QuorumPart : uint8_t { kCopies = 0, kPrimaries, kDurable };
 
 /// One replica's answer as DEXPLAIN shows it.
 struct ReplicaReport {
@@ -223,31 +249,36 @@ struct ReplicaReport {
   bool up = false;
   bool answered = false;
   bool whole = false;
-  State state;  // values owned
+  State state;  // The replica's state, which owns its values.
 };
 
-/// What a request came to. Values are owned.
+/// The result of a request. It owns its values.
 struct Outcome {
   OutcomeCode code = OutcomeCode::kOk;
-  uint8_t needed = 0;  // for quorum errors: how many of which were needed and seen
+  /// In a quorum error, `needed` and `seen` are the required and actual counts for the requirement
+  /// `unmet`.
+  uint8_t needed = 0;
   uint8_t seen = 0;
   QuorumPart unmet = QuorumPart::kCopies;
-  bool strict = true;        // the quorum was met by primaries alone
-  bool has_value = false;    // value is meaningful (else nil)
-  bool applied = false;      // a modification changed something (SET NX, EXPIRE: 1 or 0)
-  bool is_answered = false;  // kWantAnswer: `integer` or `value` is the answer
-  uint8_t effects = 0;       // kWantEffects
-  int64_t integer = 0;       // DEL count, INCR result, APPEND length, copies (kSpread)
-  Dot dot;                   // the write's own dot, zero where nothing was written
-  Value value;  // the old value (kReturnOld, GETDEL), INCRBYFLOAT's result, see kWantResolved
+  bool strict = true;  // True if the quorum was met without fallback nodes or leaderless mode.
+  bool has_value = false;  // False if the reply is nil and `value` is unused.
+  bool applied = false;  // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
+  /// True if `integer` or `value` holds the result of a kWantAnswer query.
+  bool is_answered = false;
+  uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
+  int64_t integer = 0;  // The numeric result of a command such as DEL, INCR, APPEND or WAIT.
+  Dot dot;  // The write's dot, or zero if nothing was written.
+  /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
+  Value value;
   uint64_t epoch = 0;
-  State state;  // reads: the merged state, expired siblings still in it; unless kWantState: with
-                // one sibling where a resolver made one of those alive
-  ClientContext context;                // kPut, kRemove
-  std::vector<ReplicaReport> replicas;  // kExplain
+  /// The merged state that a read found, including expired siblings. Without kWantState, the
+  /// conflict resolver may have reduced it to one sibling.
+  State state;
+  ClientContext context;  // The causal context that DPUT or DDEL returns to the client.
+  std::vector<ReplicaReport> replicas;  // The state of each replica, for DEXPLAIN.
 };
 
-/// An outcome that is an error.
+/// Returns an outcome with the given error code.
 inline Outcome failure(OutcomeCode code) {
   Outcome outcome;
   outcome.code = code;

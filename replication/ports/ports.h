@@ -14,72 +14,74 @@
 
 namespace kindred {
 
-/// Names a client's request at the driver.
+/// The caller's id for a client request, which the shard returns with the reply.
 using ClientToken = uint64_t;
-/// Names a request for a repair at the driver.
+/// The caller's id for a repair request, which the shard returns with the report.
 using RepairToken = uint64_t;
-/// Names a storage request of a shard.
+/// The shard's id for a storage request, which is returned when the request completes.
 using StoreToken = uint64_t;
 
-/// What a repair of a partition came to, over all other owners.
+/// The result of repairing a partition, summed over all other replicas.
 struct RepairReport {
-  bool ok = false;         // compared with each of them
-  uint32_t exchanges = 0;  // that came to their end
+  bool ok = false;  // True if the comparison with every other replica succeeded.
+  uint32_t exchanges = 0;  // The number of completed anti-entropy exchanges.
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;
   uint64_t bytes = 0;
 };
 
 enum class LoadStatus : uint8_t {
-  kLoaded,   // `state` is the key's current state (never_written() where there is none)
-  kPending,  // it would block: the shard calls load() and is stepped again by Shard::loaded()
-  kCorrupt,  // the stored record is damaged; ShardCore::settle_load() makes kFailed of it
-  kFailed,   // the engine refused
+  kLoaded,  // The state was loaded. For a missing key, State::never_written() is true.
+  kPending,  // The load would block. The shard must call load() and wait for Shard::loaded().
+  kCorrupt,  // The stored record is corrupt. ShardCore::settle_load() converts this to kFailed.
+  kFailed,  // The storage engine reported an error.
 };
 
-/// Why an engine takes no writes.
+/// The reason why the storage engine refuses writes.
 enum class StorageTrouble : uint8_t {
   kNone,
-  kFull,      // no space
-  kReadOnly,  // the device lets nothing be written
-  kFailing,   // I/O errors
+  kFull,  // The disk is full.
+  kReadOnly,  // The device is read-only.
+  kFailing,  // The device reports I/O errors.
 };
 
 enum class StoreStatus : uint8_t {
-  kDone,     // held as safely as was asked; loads see it at once
-  kPending,  // Shard::stored() will tell; loads see it at once
+  kDone,  // The write is visible to loads and has the requested durability.
+  kPending,  // The write is visible to loads, and Shard::stored() will report when it is durable.
   kFailed,
 };
 
-/// All that a shard can make happen. The driver implements it (libuv in server/, the simulator in
-/// tests/sim). Calls are made from within a step, on the shard's thread, and take effect in order.
+/// The interface through which a shard performs all I/O. Its driver, which is either the server or
+/// the simulator, implements it. Calls are made on the shard's thread and take effect in order.
 class ShardPorts {
  public:
   virtual ~ShardPorts() = default;
 
-  /// Canonical encoding. The view is good until the next encode() or the end of the step.
+  /// Returns the canonical encoding of a state. The view is valid until the next encode() or until
+  /// the current call into the shard returns.
   virtual std::string_view encode(const KeyRef& key, const State& state) = 0;
-  /// False where the record is damaged or another key's; an empty record is a key never written.
-  /// `state` borrows the record's bytes.
+  /// Decodes a record into `state`, which borrows the record's bytes. Returns false if the record
+  /// is corrupt or belongs to another key. An empty record is a key that was never written.
   [[nodiscard]] virtual bool decode(const KeyRef& key, std::string_view record, State* state) = 0;
 
-  /// The key's state, as the last store() left it. `state` may borrow bytes that are good until the
-  /// next store() of that key.
+  /// Loads the key's latest state without blocking. `state` may borrow bytes that are valid until
+  /// the key is next stored.
   [[nodiscard]] virtual LoadStatus try_load(const KeyRef& key, State* state) = 0;
-  /// Shard::loaded() brings the state as it is when it is called: a store() of the key made while
-  /// the engine was being read must show in it.
+  /// Loads the key asynchronously and calls Shard::loaded(). The result must reflect any store() of
+  /// the key that happened during the load.
   virtual void load(const KeyRef& key, StoreToken token) = 0;
-  /// Takes a copy of the record; an empty record erases the key. After kFailed, or stored() with
-  /// ok=false, loads show what was there before. Stores of one key are applied in order.
+  /// Stores a copy of the record, or erases the key if the record is empty. Stores of one key are
+  /// applied in order. If a store fails, immediately or later, loads return the previous state.
   [[nodiscard]] virtual StoreStatus store(const KeyRef& key, std::string_view record,
                                           Durability durability, StoreToken token) = 0;
-  /// The same for who has no other use for the record: a driver may make a large one elsewhere.
+  /// Like store(), but encodes the state itself. An implementation may encode a large state on
+  /// another thread.
   [[nodiscard]] virtual StoreStatus store_state(const KeyRef& key, const State& state,
                                                 Durability durability, StoreToken token) {
     return store(key, encode(key, state), durability, token);
   }
-  /// The same for a large collection of which the engine has a record: what that becomes. As it
-  /// stands here for drivers that always can load, and keep records unsplit.
+  /// Applies a delta to a stored large collection. The default implementation rewrites the entire
+  /// record, and requires that try_load() never returns kPending.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, const CollectionChange& change,
                                           Durability durability, StoreToken token) {
     State state;
@@ -90,24 +92,24 @@ class ShardPorts {
     change.apply_to(&state);
     return store(key, encode(key, state), durability, token);
   }
-  /// Whether what loads show of the key is still on its way to the engine, which may refuse it.
+  /// Returns true if the key's latest write is still pending and could yet fail.
   [[nodiscard]] virtual bool is_storing(const KeyRef& /*key*/) { return false; }
-  /// Reads records of a partition in order of (slot, hash, key), as the last store() left them;
-  /// Shard::range_read() brings them, never within this call.
+  /// Reads a page of a partition's latest records in (slot, hash, key) order. The result is passed
+  /// to Shard::range_read(), never during this call.
   virtual void read_range(const FetchRange& range, StoreToken token) = 0;
-  /// Puts a damaged record aside, so that the key reads as never written. A crash that keeps this
-  /// keeps the round marks that were stored in the same step.
+  /// Quarantines a corrupt record, so that the key reads as never written. If this survives a
+  /// crash, so must any RoundMark stored during the same call into the shard.
   virtual void quarantine(const KeyRef& key) = 0;
 
   virtual void send(NodeId to, const Message& message) = 0;
-  /// Has Shard::deliver() called on the shard of this node that `mail.to` belongs to, which is not
-  /// this one. Mail is neither lost nor reordered while the node runs.
+  /// Sends mail to Shard::deliver() on the other local shard that owns the partition `mail.to`.
+  /// Mail is neither lost nor reordered while the node runs.
   virtual void post(StepMail mail) = 0;
   virtual void reply(ClientToken token, Outcome&& outcome) = 0;
   virtual void reply_scan(ClientToken token, ScanPage&& page) = 0;
 
-  /// A client of this node that waits for a key is to try again; `wait` is what Shard::await() was
-  /// told by. Where clients can't wait there is nobody to be woken.
+  /// Tells a blocked local client to retry. `wait` is the id that was passed to Shard::await().
+  /// Drivers without blocking commands need not override this.
   virtual void wake(MessageId /*wait*/) {}
 
   /// Decodes an operation with Modification::kProcedure, which outlives the result. Returns null if
@@ -116,20 +118,21 @@ class ShardPorts {
 
   virtual void reply_repair(RepairToken token, const RepairReport& report) = 0;
 
-  /// `holder` goes by a later epoch than this shard: its cluster document is wanted. Called for
-  /// each message that shows it.
+  /// Asks the driver to fetch the cluster configuration from `holder`, which has a newer one. It is
+  /// called for every message that reveals this.
   virtual void document_wanted(NodeId holder) = 0;
-  /// A copy became whole, stopped being so, or went (see Shard::transfers()); where a document
-  /// changes many, once, after all of them.
+  /// Reports that a local replica changed its state or was removed (see Shard::transfers()). A
+  /// configuration change that affects several replicas is reported once.
   virtual void copies_changed() = 0;
 
-  /// What the resolver of that name makes of `values`: two or more, no two the same, in byte order.
-  /// False where this node has none of that name, or it failed. Pure.
+  /// Runs the named conflict resolver on `values`, which are two or more distinct values in byte
+  /// order. Returns false if the resolver is missing or fails. The call has no side effects.
   [[nodiscard]] virtual bool resolve(std::string_view resolver, const KeyRef& key,
                                      std::span<const std::string_view> values,
                                      std::string* resolved) = 0;
 
-  /// A random number that is new over all restarts (actors). Never zero.
+  /// Returns a non-zero random number. It serves as an actor id, so it must not repeat after a
+  /// restart.
   virtual uint64_t random() = 0;
 };
 

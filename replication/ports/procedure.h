@@ -42,11 +42,13 @@ class ProcedureKeys {
 class Procedure {
  public:
   enum class Status : uint8_t {
-    kWaitsForKeys,  // the leader resumes it when the keys that were loading are ready
-    kSuspended,     // the leader resumes it after any Shard::wake_procedure() for its partition
-    kRetry,   // it lacks a resource; the leader unlocks its keys and makes it again a little later
-    kCommit,  // it has ended; its writes and its outcome are logged
-    kRollback,  // it has ended; its writes are discarded and its outcome is returned
+    kWaitsForKeys,  // The leader resumes the procedure when its keys are ready.
+    /// The leader resumes the procedure after any Shard::wake_procedure() for its partition.
+    kSuspended,
+    /// The procedure lacks a resource. The leader unlocks its keys and recreates it shortly.
+    kRetry,
+    kCommit,  // The procedure has finished. Its writes and its outcome are logged.
+    kRollback,  // The procedure has finished. Its writes are discarded and its outcome is returned.
   };
 
   virtual ~Procedure() = default;
@@ -54,10 +56,11 @@ class Procedure {
   /// The keys that are known in advance, of any partitions. They are open before the first
   /// resume(). The views live as long as the procedure.
   virtual std::span<const KeyRef> declared_keys() const = 0;
-  /// Starts or continues. With kCommit and kRollback it sets `outcome`, which must own its values.
+  /// Starts or continues the procedure. With kCommit and kRollback it sets `outcome`, which must
+  /// own its values.
   [[nodiscard]] virtual Status resume(ProcedureKeys& keys, Outcome* outcome) = 0;
-  /// kOk while other requests should wait for this procedure. Otherwise they fail with this code
-  /// (Redis's BUSY).
+  /// Returns kOk while other requests should wait for this procedure. Otherwise they fail with the
+  /// returned code (Redis's BUSY).
   virtual OutcomeCode busy_error() const { return OutcomeCode::kOk; }
 };
 

@@ -6,13 +6,15 @@
 
 namespace kindred {
 
-/// SCAN's position: slot (14 bits) above the top 38 bits of the key hash, so that any node resumes
-/// it and it stays under 2^53. Zero starts; a reply with cursor 0 ends.
+/// A request for one page of a SCAN. The cursor is the 14-bit hash slot followed by the top 38 bits
+/// of the key hash, so any node can resume it and it stays below 2^53. As in Redis, a scan starts
+/// and ends with cursor 0.
 struct ScanRequest {
   static constexpr unsigned kHashBits = 38;
   uint64_t cursor = 0;
-  uint32_t count = 10;      // keys wanted at least, where there are that many; ties come whole
-  uint32_t timeout_ms = 0;  // 0: request-timeout-ms
+  /// The desired number of keys. Keys with the same cursor position are always returned together.
+  uint32_t count = 10;
+  uint32_t timeout_ms = 0;  // The request's timeout, or 0 to use `request-timeout-ms`.
 };
 
 struct ScannedKey {
@@ -20,14 +22,14 @@ struct ScannedKey {
   uint8_t type = 0;
 };
 
-/// One page, within one partition (the caller goes on with `cursor` for more).
+/// One page of a SCAN, from a single partition. The caller continues from `cursor`.
 struct ScanPage {
-  bool ok = false;           // false: too few replicas answered (needed, seen say how many)
-  bool no_replicas = false;  // too few are up
+  bool ok = false;  // False if too few replicas responded. `needed` and `seen` give the numbers.
+  bool no_replicas = false;  // True if the scan failed because too few replicas are up.
   uint8_t needed = 0;
   uint8_t seen = 0;
   uint64_t cursor = 0;
-  std::vector<ScannedKey> keys;  // live keys only
+  std::vector<ScannedKey> keys;  // The keys found, excluding deleted and expired ones.
 };
 
 }  // namespace kindred

@@ -18,7 +18,8 @@ struct Counted {
   size_t copies = 0;
   size_t durable = 0;
   size_t primary = 0;
-  size_t empty = 0;  // fallbacks that would count if a primary answered
+  // Fallback nodes without a hint, which count only once a replica has responded.
+  size_t empty = 0;
 };
 
 Counted count(const AckSet& acks, const QuorumRule& rule) {
@@ -30,7 +31,8 @@ Counted count(const AckSet& acks, const QuorumRule& rule) {
     counted.copies += counts && !ack.is_empty ? 1 : 0;
     counted.durable += counts && ack.durability == Durability::kSynced ? 1 : 0;
   }
-  // What was written before an empty fallback stood in, a primary may know.
+  // A fallback node without a hint knows nothing about earlier writes, so it counts only alongside
+  // a real replica.
   if (counted.primary > 0 || KINDRED_BUG(empty_fallback_counts)) {
     counted.copies += counted.empty;
     counted.empty = 0;
@@ -69,7 +71,7 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
     return Verdict::kMet;
   }
   const size_t all_left = outstanding.primaries + (rule.is_strict ? 0 : outstanding.fallbacks);
-  // A primary that answers makes the empty fallbacks count.
+  // A response from a replica would also make the fallback nodes without hints count.
   const size_t woken = outstanding.primaries > 0 ? counted.empty : 0;
   const bool possible = copies_missing <= all_left + woken && durable_missing <= all_left &&
                         primary_missing <= outstanding.primaries;
@@ -107,14 +109,16 @@ bool are_strictly_met(const AckSet& acks, QuorumRule of_old, QuorumRule of_new) 
 
 namespace {
 
-/// How many of a list's `copies` hold, between them, all that W of N acknowledged. Of N, not of the
-/// copies there are: a member that was removed takes a part of older quorums with it.
+/// Returns how many replicas must be read to overlap every write quorum: N-W+1, capped at `copies`.
+/// It uses N rather than the current number of replicas, because a removed node may have been part
+/// of earlier quorums.
 uint8_t beside_write(uint8_t replicas, uint8_t write, uint8_t copies) {
   const uint8_t without = static_cast<uint8_t>(replicas - std::min(write, replicas));
   return std::min<uint8_t>(without + 1, copies);
 }
 
-/// A number of the command as it is, else the configured one capped at the copies there are.
+/// Returns the number given in the command, or else the configured one capped at the number of
+/// replicas.
 uint8_t choose(uint8_t given, uint8_t configured, uint8_t copies) {
   return given != QuorumSpec::kAsConfigured ? given : std::min(configured, copies);
 }
@@ -141,7 +145,8 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   result.write.needed = std::max<uint8_t>(1, choose(spec.w, defaults.write, copies));
   result.write.primary = spec.pw;
   result.write.durable = choose(spec.dw, defaults.durable, copies);
-  // What it has to meet was written with the configured W: a larger one of its own helps no read.
+  // Earlier writes used the configured W, so a larger W in this request must not shrink the read
+  // quorum.
   const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
   result.overlapping_read = std::max(result.read.needed, beside_write(replicas, earlier, copies));
   if (KINDRED_BUG(write_quorum_one_short)) {
@@ -159,7 +164,7 @@ uint8_t fill_sources_needed(const QuorumDefaults& defaults, uint8_t replicas, ui
   if (KINDRED_BUG(fill_from_one)) {
     return std::min<uint8_t>(1, sources);
   }
-  // Log entries commit on a majority even where W is larger.
+  // Log entries commit on a majority even if W is larger.
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
   return beside_write(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
 }

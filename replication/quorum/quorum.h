@@ -11,22 +11,25 @@
 
 namespace kindred {
 
-/// One node's word that it holds a write, or its answer to a read. Quorum decisions look at the set
-/// of these, never at a count, so that fallbacks and two rings at once find their place; a node's
-/// zone stands in the cluster document.
+/// One node's acknowledgement of a write or response to a read. Quorums are evaluated on a set of
+/// these rather than a count, because fallback nodes and the old and new replicas of a moving
+/// partition count differently.
 struct Ack {
   NodeId node = 0;
-  bool is_primary = true;    // else a fallback: it holds a hint
-  bool is_empty = false;     // a read: a fallback without a hint, which knows nothing by itself
-  bool is_old_owner = true;  // owner in the ring before / after the partition's last change
+  /// True for a replica of the key, and false for a fallback node that holds hints.
+  bool is_primary = true;
+  /// True if a fallback node answered a read without having a hint for the key.
+  bool is_empty = false;
+  /// These two flags say whether the node is a replica before and after the partition's move.
+  bool is_old_owner = true;
   bool is_new_owner = true;
   Durability durability = Durability::kMemory;
 };
 
-/// The acks of one request: at most one a node.
+/// The acknowledgements of one request, at most one from each node.
 class AckSet {
  public:
-  /// False where the node has answered already.
+  /// Adds an acknowledgement. Returns false if the node has already sent one.
   bool add(const Ack& ack) {
     if (contains(ack.node) && !KINDRED_BUG(duplicate_ack_counts)) {
       return false;
@@ -46,15 +49,15 @@ class AckSet {
   boost::container::small_vector<Ack, 3> acks_;
 };
 
-/// What a request needs, resolved against N and the members.
+/// The numbers of responses that a request needs.
 struct QuorumRule {
-  uint8_t needed = 1;      // R or W: distinct nodes
-  uint8_t durable = 0;     // DW: copies that are synced
-  uint8_t primary = 0;     // PR or PW: primaries
-  bool is_strict = false;  // fallbacks count for nothing
+  uint8_t needed = 1;  // The required number of distinct nodes (R or W).
+  uint8_t durable = 0;  // The required number of nodes that synced the write to disk (DW).
+  uint8_t primary = 0;  // The required number of replicas, excluding fallback nodes (PR or PW).
+  bool is_strict = false;  // If true, fallback nodes do not count at all.
 };
 
-/// Who may still answer.
+/// The numbers of nodes that may still respond.
 struct Outstanding {
   size_t primaries = 0;
   size_t fallbacks = 0;
@@ -62,44 +65,45 @@ struct Outstanding {
 
 enum class Verdict : uint8_t { kPending, kMet, kImpossible };
 
-/// Judges `acks` while others may still answer.
+/// Decides whether `acks` meet the rule or, with the outstanding responses, still can.
 [[nodiscard]] Verdict judge(const AckSet& acks, const QuorumRule& rule, Outstanding outstanding);
 
-/// Whether enough primaries answered, and nobody else, and nothing has to be synced: the usual
-/// case, without counting. False says nothing.
+/// A fast check for the common case: enough replicas and no fallback nodes have responded, and the
+/// rule has no DW. The quorum may still be met if this returns false.
 [[nodiscard]] inline bool is_plainly_met(const AckSet& acks, const QuorumRule& rule) {
   return acks.size() >= std::max(rule.needed, rule.primary) && rule.durable == 0 &&
          std::ranges::all_of(acks.all(), [](const Ack& ack) { return ack.is_primary; });
 }
 
-/// Whether primaries alone meet the rule.
+/// Returns true if the rule is met without counting fallback nodes.
 [[nodiscard]] inline bool is_strictly_met(const AckSet& acks, QuorumRule rule) {
   rule.is_strict = true;
   return is_plainly_met(acks, rule) || judge(acks, rule, Outstanding{}) == Verdict::kMet;
 }
 
-/// The same of each list, while a partition moves.
+/// The outstanding responses from the old and new replicas of a moving partition.
 struct OutstandingOfLists {
   Outstanding of_old;
   Outstanding of_new;
 };
 
-/// Judges a write on a partition between two preference lists: each list must meet its own rule.
+/// Evaluates a write to a moving partition. The old and the new replicas must each meet their own
+/// rule.
 [[nodiscard]] Verdict judge_both(const AckSet& acks, const QuorumRule& of_old,
                                  const QuorumRule& of_new, const OutstandingOfLists& outstanding);
 
-/// The same for both lists.
+/// Returns true if both the old and the new replicas meet their rules without fallback nodes.
 [[nodiscard]] bool are_strictly_met(const AckSet& acks, QuorumRule of_old, QuorumRule of_new);
 
-/// What is missing: the first part of the rule that `acks` don't meet.
+/// The first requirement of a quorum that was not met, with the required and actual counts.
 struct Shortfall {
   QuorumPart part = QuorumPart::kCopies;
   uint8_t needed = 0;
   uint8_t seen = 0;
 };
 [[nodiscard]] Shortfall shortfall(const AckSet& acks, const QuorumRule& rule);
-/// The same before anything is asked: what so many nodes in reach can't meet, `primaries` of which
-/// are primaries.
+/// Returns the shortfall before any message is sent, given `in_reach` reachable nodes of which
+/// `primaries` are replicas.
 [[nodiscard]] Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule);
 
 enum class RuleError : uint8_t { kNone, kAboveReplicas, kAboveMembers };
@@ -114,20 +118,23 @@ struct QuorumDefaults {
 struct ResolvedQuorum {
   QuorumRule read;
   QuorumRule write;
-  QuorumRule write_new;  // while the partition moves, of the new list; `write` is of the old then
-  uint8_t overlapping_read = 1;  // meets every acknowledged write: max(R, N-W+1)
+  /// The write rule for the new replicas of a moving partition. `write` then applies to the old
+  /// ones.
+  QuorumRule write_new;
+  uint8_t overlapping_read = 1;  // The read quorum that overlaps every write quorum: max(R, N-W+1).
   RuleError error = RuleError::kNone;
-  uint8_t refused = 0;  // the number that was too large
+  uint8_t refused = 0;  // If `error` is set, the requested number that was too large.
 };
 
-/// Configured numbers are capped at the length of the preference list (`copies` of N `replicas`);
-/// numbers given on the command are not. write_new is left alone.
+/// Combines a request's quorum with the defaults. `replicas` is the replication factor N, and
+/// `copies` is the actual length of the preference list. Defaults are capped at that length,
+/// whereas a larger number in the command is an error. `write_new` is not set.
 [[nodiscard]] ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defaults,
                                             uint8_t replicas, uint8_t copies);
 
-/// How many owners of a preference list of `copies` (N: `replicas`), other than its own node, a
-/// copy must have merged from to have met every write that W of the list acknowledged. `is_member`:
-/// the copy is the list's own, so its lost memory was part of those quorums.
+/// Returns how many other replicas a bootstrapping replica must merge from to be sure of every
+/// acknowledged write. `replicas` is N, and `copies` is the length of the preference list.
+/// `is_member` is true if the bootstrapping replica is itself on that list.
 [[nodiscard]] uint8_t fill_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
                                           uint8_t copies, bool is_member);
 

@@ -10,14 +10,14 @@ namespace kindred {
 
 namespace {
 
-// Of one round: so few that no request waits long behind them where all are in memory.
+// The maximum number of keys in a reap round. It is small so that rounds do not delay requests.
 constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kPageBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
 constexpr uint64_t kTellAgainUs = 200'000;
-// Expired keys have values, which take room; tombstones have none. Also a copy's rest after it was
-// looked through.
+// The longest grace period for expired keys, which is short because their values still use space.
+// The same period separates two full scans of a replica.
 constexpr uint64_t kExpiredGraceMsMax = 60'000;
 constexpr uint64_t kRestMsMax = 24ULL * 3600 * 1000;
 
@@ -40,8 +40,8 @@ void Reaper::start_cycle(Now now) {
   held_up_by_ = 0;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    // Whoever has a tombstone of the last round still, kept it over a crash: it may spread, and go
-    // with another round.
+    // Forget the recently reaped tombstones. If one survived a crash on some replica, it may now
+    // spread again and be reaped in a later round.
     core_.copies.at(partition).reaped.clear();
     if (core_.is_mine(partition) && is_due(partition, now)) {
       due_.push_back(partition);
@@ -51,7 +51,7 @@ void Reaper::start_cycle(Now now) {
   go_on(now);
 }
 
-/// Whether this node drives the partition's rounds, and its copy has something for one.
+/// Returns whether this node drives the partition's reap rounds and may have something to reap.
 bool Reaper::is_due(uint16_t partition, Now now) {
   const auto owners = core_.owners(partition);
   if (owners.empty() || owners.front() != core_.self) {
@@ -67,8 +67,8 @@ bool Reaper::is_due(uint16_t partition, Now now) {
       return false;
     }
   }
-  // A record put aside and a store that failed leave counts that may be wrong until the next start:
-  // then the copy is looked through once a grace, whatever they say.
+  // A quarantined record or failed write can make the counts wrong until the next restart. In that
+  // case, scan the replica once per grace period regardless of the counts.
   const bool is_counted =
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
   return copy.state != CopyState::kNone &&
@@ -99,7 +99,8 @@ void Reaper::go_on(Now now) {
   while (drive_.phase == Phase::kIdle && !due_.empty()) {
     const uint16_t partition = due_.front();
     due_.pop_front();
-    // A tombstone at a key's new place keeps out what is carried there once more.
+    // Do not reap during a key migration. A tombstone in the new slot keeps a deleted key from
+    // being migrated again.
     if (!core_.cluster().regrouping.is_under_way()) {
       begin(partition, now);
     }
@@ -111,7 +112,8 @@ void Reaper::go_on(Now now) {
   }
 }
 
-/// 0: nobody. All owners have to agree, and every member to vouch for its hints.
+/// Returns a node that blocks reaping, or 0. All replicas must vote, and every member must confirm
+/// that it holds no hints for the partition.
 NodeId Reaper::who_is_missing(uint16_t partition) const {
   if (core_.is_moving(partition) || !core_.serves(partition) ||
       core_.copies.at(partition).catches_up) {
@@ -147,7 +149,7 @@ void Reaper::begin(uint16_t partition, Now now) {
   drive_.place = pass.place;
 }
 
-/// Whether what the round began with is as it was.
+/// Returns whether the configuration and the local replica are unchanged since the round began.
 bool Reaper::still_holds() const {
   const Copy& copy = core_.copies.at(drive_.partition);
   return core_.epoch(drive_.partition) == drive_.epoch &&
@@ -196,7 +198,7 @@ void Reaper::take_page(bool ok, std::span<const RangeEntry> entries, bool done, 
   passes_[drive_.partition].is_dense = !drive_.items.empty();
   drive_.is_last = done && taken == entries.size();
   if (!drive_.is_last && drive_.items.size() < kItemsMax) {
-    return;  // the next tick reads on
+    return;  // The next tick continues the scan.
   }
   if (drive_.items.empty()) {
     return end_drive(now);
@@ -208,12 +210,12 @@ uint64_t Reaper::expired_grace_ms() const {
   return std::min(core_.config.tombstone_grace_ms, kExpiredGraceMsMax);
 }
 
-/// Whether a key is worth being agreed on: dead for as long as the grace says, or its context
-/// crowded with actors of the past.
+/// Returns an item if the key should be in the round: it has been deleted or expired for the grace
+/// period, or its version vector has too many obsolete entries.
 std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return std::nullopt;  // whoever reads the key puts it aside
+    return std::nullopt;  // The next read of the key quarantines the record.
   }
   core_.filter(entry.key, state);
   const LiveMark mark = live_mark(entry, state);
@@ -246,11 +248,11 @@ std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
 
 void Reaper::prepare(Now now) {
   for (Item& item : drive_.items) {
-    item.ref.key = item.key;  // the vector has grown since
+    item.ref.key = item.key;  // Growing the vector may have invalidated the view.
   }
   const RoundMark& mark = core_.copies.at(drive_.partition).mark;
   drive_.base = mark.round;
-  // Above all that it reaps: what has a higher stamp was not in it.
+  // The round number exceeds every reaped timestamp, so newer versions are known to be unaffected.
   Stamp above = std::max({mark.clean, mark.round, mark.bar, highest_seen_});
   for (const Item& item : drive_.items) {
     above = std::max(above, item.highest);
@@ -275,7 +277,7 @@ void Reaper::send_call(NodeId to, const RoundCall& message, Now now) {
   }
 }
 
-/// Asks the nodes at the same time, this one among them.
+/// Starts a phase by sending its request to all `nodes`, which may include this node.
 void Reaper::call(Phase phase, std::span<const NodeId> nodes, Now now) {
   drive_.phase = phase;
   drive_.request = next_id();
@@ -284,8 +286,9 @@ void Reaper::call(Phase phase, std::span<const NodeId> nodes, Now now) {
   send_calls(now);
 }
 
-/// Whoever misses what was agreed may show others what is gone, so it is told until it answers. It
-/// has voted: what it has is clean meanwhile, and the next message of somebody else tells it too.
+/// Resends the commit until the deadline, because a replica that misses it may spread the reaped
+/// tombstones again. Giving up is safe: the replica has voted, so it cannot resurrect data, and it
+/// learns of the round from the next message about the partition.
 void Reaper::tell_again(Now now) {
   if (now.mono_us > drive_.ends_us) {
     return end_drive(now);
@@ -295,7 +298,7 @@ void Reaper::tell_again(Now now) {
   }
 }
 
-/// To whom of the phase's nodes has not answered.
+/// Sends the current phase's request to the nodes that have not replied.
 void Reaper::send_calls(Now now) {
   const Phase phase = drive_.phase;
   drive_.tells_again_us = now.mono_us + kTellAgainUs;
@@ -326,7 +329,7 @@ void Reaper::send_calls(Now now) {
   answer_own(now);
 }
 
-/// What the voter here said to this node's own calls.
+/// Processes the local voter's replies to this node's requests.
 void Reaper::answer_own(Now now) {
   for (RoundVoter::OwnReply& own : voter_.take_own_replies()) {
     own.reply.agreed = own.agreed;
@@ -346,7 +349,7 @@ void Reaper::on_loaded(uint64_t id, LoadStatus status, const State& state, Now n
 void Reaper::on_stored(uint64_t id, bool ok, Now now) {
   if (TableId::kind_of(id) == IdKind::kReap) {
     if (emptying_stores_.erase(id) != 0) {
-      // Where one failed the record shows again: the walk is begun anew.
+      // A failed delete leaves its record in place, so the scan must restart.
       emptying_is_read_ = emptying_is_read_ && ok;
       emptying_starts_over_ = emptying_starts_over_ || !ok;
     }
@@ -404,7 +407,7 @@ void Reaper::take_vote(NodeId from, const RoundReply& reply, Now) {
   drive_.in_use.insert(std::upper_bound(drive_.in_use.begin(), drive_.in_use.end(), reply.actor),
                        reply.actor);
   if (!any) {
-    give_up(from);  // copies differ: anti-entropy comes first
+    give_up(from);  // The replicas differ, so anti-entropy must run first.
   }
 }
 
@@ -418,7 +421,7 @@ void Reaper::phase_done(Now now) {
       return call(Phase::kBarring, members, now);
     }
     case Phase::kBarring: {
-      // This copy's mark is the decision: once it is stored, the round is agreed.
+      // The round commits when the local replica has stored its RoundMark.
       const NodeId own[] = {core_.self};
       return call(Phase::kCommitting, own, now);
     }
@@ -446,9 +449,9 @@ void Reaper::give_up(NodeId because_of) {
   ++waiting_;
   held_up_by_ = because_of;
   Pass& pass = passes_[drive_.partition];
-  pass.next_due_ms = 0;  // these come again
+  pass.next_due_ms = 0;  // The next pass retries these keys.
   pass.is_begun = !drive_.is_last;
-  pass.place = drive_.place;  // but not the same ones in front of all others each time
+  pass.place = drive_.place;  // Skip them for now, so that they do not block later keys.
   drive_ = Drive{};
 }
 
@@ -482,7 +485,7 @@ void Reaper::config_changed() {
 void Reaper::on_peer_down(NodeId peer, Now now) {
   if (std::find(drive_.waiting.begin(), drive_.waiting.end(), peer) != drive_.waiting.end()) {
     if (drive_.phase == Phase::kTelling) {
-      end_drive(now);  // the round is agreed
+      end_drive(now);  // The round is already committed.
     } else {
       give_up(peer);
     }

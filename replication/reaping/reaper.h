@@ -15,29 +15,32 @@
 
 namespace kindred {
 
-/// Lets tombstones, expired keys and actors of the past go, in rounds that all owners of a
-/// partition agree on; the first of its preference list drives them, one at a time a shard and a
-/// batch of keys each. Empties copies that come back with what was reaped meanwhile, and asks where
-/// a partition stands for copies that begin. docs/design/reaping.md
+/// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries.
+///
+/// All replicas of a partition agree on each batch of keys in a reap round. The first node of the
+/// preference list drives the rounds, one at a time per shard. This class also empties stale
+/// replicas that could resurrect reaped data, and fetches the current round for new replicas. See
+/// docs/design/reaping.md.
 class Reaper {
  public:
   explicit Reaper(ShardCore& core) : core_(core), voter_(core), counter_(core.config.id_seed) {}
 
-  /// The time for the next cycle has come: each partition that this node drives and that has
-  /// something to reap gets a round. One under way goes on instead.
+  /// Queues a reap round for each partition that this node drives and that has data to reap. Does
+  /// nothing if the previous cycle is still running.
   void start_cycle(Now now);
   void tick(Now now);
-  /// Whether ticks are wanted.
+  /// Returns whether tick() has work to do.
   bool active() const;
-  /// Copies began, or somebody came who can be asked about them.
+  /// Asks peers for the current reap round of each partition for which it is unknown. Call this
+  /// when replicas are added or a peer comes up.
   void look_again(Now now);
-  /// The next tick asks about copies whose round is not known any more.
+  /// Makes the next tick ask peers for the reap rounds that are unknown.
   void note_unknown() {
     has_unknown_ = true;
     look_again_us_ = 0;
   }
   void on_peer_down(NodeId peer, Now now);
-  /// Rests are over: the graces may be others now.
+  /// Cancels the pauses between scans, because the grace periods may have changed.
   void config_changed();
 
   void on_call(NodeId from, const RoundCall& call, Now now);
@@ -52,11 +55,11 @@ class Reaper {
     std::string key;
     KeyRef ref;
     Digest digest = 0;
-    Stamp highest = 0;  // of what it is about
+    Stamp highest = 0;  // The highest timestamp in the key's state.
     bool is_drop = false;
     bool is_agreed = true;
   };
-  /// The round being driven.
+  /// The state of the reap round in progress.
   struct Drive {
     Phase phase = Phase::kIdle;
     uint16_t partition = 0;
@@ -66,13 +69,13 @@ class Reaper {
     Round base = 0;
     Round round = 0;
     KeyPlace place;
-    bool is_last = false;  // the scan has come to the partition's end
+    bool is_last = false;  // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
     std::vector<ActorId> in_use;
-    std::vector<NodeId> waiting;  // asked, not answered
-    uint64_t request = 0;         // the calls', or the range read's; 0: none
+    std::vector<NodeId> waiting;  // The nodes that have not replied yet.
+    uint64_t request = 0;  // The id of the outstanding request or range read, or 0.
     uint64_t tells_again_us = 0;
-    uint64_t ends_us = 0;  // without an answer until then it is given up
+    uint64_t ends_us = 0;  // The deadline of the current phase.
   };
 
   uint64_t next_id();
@@ -106,33 +109,35 @@ class Reaper {
 
   ShardCore& core_;
   RoundVoter voter_;
-  uint64_t counter_;  // each life of a node begins elsewhere: late answers are of no other call
+  /// The request id counter. Each run starts at a different value, so stale replies do not match.
+  uint64_t counter_;
   Drive drive_;
   std::deque<uint16_t> due_;
   struct Pass {
-    KeyPlace place;                     // where the next scan goes on
-    bool is_begun = false;              // else at the partition's begin
-    bool is_dense = false;              // of dead keys, where it was read last
-    uint64_t next_due_ms = UINT64_MAX;  // of the keys seen, when the first one may go
-    uint64_t rests_until_us = 0;        // whatever dies meanwhile
-    uint64_t idles_until_us = 0;        // where nothing died
-    uint64_t dead_left = 0;             // when it came to the end
+    KeyPlace place;  // The position at which the next scan resumes.
+    bool is_begun = false;  // If false, the next scan starts from the beginning.
+    bool is_dense = false;  // Whether the last scan found keys to reap.
+    uint64_t next_due_ms = UINT64_MAX;  // The earliest time at which a scanned key can be reaped.
+    uint64_t rests_until_us = 0;  // No scan starts before this time.
+    /// No scan starts before this time unless the number of dead keys changes.
+    uint64_t idles_until_us = 0;
+    uint64_t dead_left = 0;  // The number of dead keys at the end of the last scan.
   };
   std::map<uint16_t, Pass> passes_;
   bool is_cycle_ = false;
-  uint64_t waiting_ = 0;  // partitions, in this cycle
+  uint64_t waiting_ = 0;  // The number of partitions that were blocked in this cycle.
   NodeId held_up_by_ = 0;
   Stamp highest_seen_ = 0;
 
   uint64_t look_again_us_ = 0;
-  bool has_unknown_ = false;            // and somebody who can be asked
-  std::map<uint64_t, uint16_t> asked_;  // by id: the partition
+  bool has_unknown_ = false;  // Whether a partition's reap round must be fetched from a peer.
+  std::map<uint64_t, uint16_t> asked_;  // Maps request ids to partitions.
   std::optional<uint16_t> emptying_;
   KeyPlace emptying_place_;
   uint64_t emptying_request_ = 0;
-  bool emptying_is_read_ = false;  // to its end
+  bool emptying_is_read_ = false;  // Whether the replica being emptied was scanned to its end.
   bool emptying_starts_over_ = false;
-  std::set<uint64_t> emptying_stores_;  // under way
+  std::set<uint64_t> emptying_stores_;  // The ids of pending deletes.
 };
 
 }  // namespace kindred

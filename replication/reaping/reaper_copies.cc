@@ -1,4 +1,4 @@
-// Copies that come back, and copies that begin.
+// Empties replicas that missed a reap round, and fetches the current round for new replicas.
 #include <algorithm>
 
 #include "replication/core/held_key.h"
@@ -54,11 +54,11 @@ void Reaper::ask_where(uint16_t partition) {
   message.document = core_.document_version();
   message.partition = partition;
   asked_[message.id] = partition;
-  // Not the same one each time: it may not be whole.
+  // Rotate among the replicas, because a bootstrapping one cannot answer.
   core_.ports.send(others[message.id % others.size()], message);
 }
 
-/// An owner said where the partition stands.
+/// Handles another replica's report of the partition's current reap round.
 void Reaper::told(uint16_t partition, const RoundReply& reply) {
   Copy& copy = core_.copies.at(partition);
   const bool is_credible =
@@ -70,11 +70,11 @@ void Reaper::told(uint16_t partition, const RoundReply& reply) {
   RoundMark mark;
   mark.bar = reply.rounds.committed;
   copy.mark.bar = std::max(copy.mark.bar, mark.bar);
-  // It may be agreed already, unheard by the owner that told: whoever voted for it knows the
-  // number.
+  // Use the highest round that the peer voted for, because it may have committed without the peer
+  // knowing yet.
   mark.begins = KINDRED_BUG(hints_begin_below_a_vote) ? 0 : reply.rounds.clean;
   copy.mark.begins = std::max(copy.mark.begins, mark.begins);
-  // A tree in doubt, after a flush or an engine's trouble, does not tell.
+  // The tree's key count is unreliable after a flush or a storage error.
   const bool has_keys = copy.tree.tree().keys() != 0 || !copy.tree.is_exact();
   if (copy.state != CopyState::kNone && has_keys) {
     core_.see_round(partition, reply.rounds.committed);
@@ -84,11 +84,11 @@ void Reaper::told(uint16_t partition, const RoundReply& reply) {
     copy.mark.clean = std::max(copy.mark.clean, mark.round);
   }
   if (mark.begins != 0 && core_.save_mark(partition, mark, 0) == StoreStatus::kFailed) {
-    ++core_.metrics.storage_failures;  // it is asked again after a start
+    ++core_.metrics.storage_failures;  // The round is fetched again after a restart.
   }
 }
 
-/// Goes on with the copy being emptied, or with the next one.
+/// Reads the next page of the replica being emptied, or starts on the next stale replica.
 void Reaper::empty_one() {
   if (!emptying_) {
     core_.has_to_empty = false;
@@ -119,7 +119,7 @@ void Reaper::empty_one() {
   core_.ports.read_range(range, range.id);
 }
 
-/// Nothing else is stored in such a copy, so the records are what loads would show.
+/// Erases a page of stale records. The replica accepts no other writes, so the page is current.
 void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now) {
   emptying_request_ = 0;
   const uint16_t partition = *emptying_;
@@ -130,7 +130,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
     return;
   }
   if (!ok || !(KINDRED_BUG(emptying_not_stored) || core_.store_loss(partition))) {
-    return;  // the next tick reads the page again
+    return;  // The next tick retries the page.
   }
   for (const RangeEntry& entry : entries) {
     State state;
@@ -146,7 +146,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
     const StoreStatus status = core_.commit(entry.key, live_mark(entry, state), LiveMark{},
                                             std::string_view(), core_.config.durability, id, now);
     if (status == StoreStatus::kFailed) {
-      return;  // as above
+      return;  // The next tick retries from this record.
     }
     if (status == StoreStatus::kPending) {
       emptying_stores_.insert(id);
@@ -156,7 +156,7 @@ void Reaper::erase_page(bool ok, std::span<const RangeEntry> entries, bool done,
   emptying_is_read_ = done;
 }
 
-/// Nothing of what it held is left, in the engine neither.
+/// Finishes emptying a replica once all its stale records are erased, so that it can bootstrap.
 void Reaper::emptied() {
   const uint16_t partition = *emptying_;
   Copy& copy = core_.copies.at(partition);
@@ -171,7 +171,7 @@ void Reaper::emptied() {
   copy.empties_to = 0;
   copy.knows_round = true;
   if (core_.save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
-    ++core_.metrics.storage_failures;  // a start would find the copy behind, and empty it again
+    ++core_.metrics.storage_failures;  // After a restart, the replica would be emptied again.
   }
   ++core_.metrics.emptied_copies;
   core_.has_new_filling = true;

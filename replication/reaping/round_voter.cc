@@ -10,8 +10,9 @@ namespace kindred {
 namespace {
 
 constexpr size_t kCallsMax = 1000;
-constexpr size_t kReapedMax = 8192;  // digests remembered of a copy until the next cycle
-constexpr size_t kItemsAtOnce = 32;  // their values are in memory meanwhile, and with the engine
+// The limit on reaped keys that a replica remembers until the next cycle.
+constexpr size_t kReapedMax = 8192;
+constexpr size_t kItemsAtOnce = 32;  // This bounds the memory used by loaded values.
 
 }  // namespace
 
@@ -33,7 +34,7 @@ void RoundVoter::answer(NodeId to, MessageId id, RoundStatus status, uint16_t pa
   reply.status = status;
   if (core_.has_cluster() && partition < core_.copies.size()) {
     reply.rounds = core_.rounds(partition);
-    // A number that was barred for is taken, though nothing may have come of it.
+    // A round number used as a hint barrier cannot be reused, even if that round failed.
     reply.rounds.clean = std::max(reply.rounds.clean, core_.copies.at(partition).mark.bar);
   }
   answer(to, reply);
@@ -70,7 +71,7 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
   }
 }
 
-/// Somebody who has no copy yet wants to know from where on it takes states in.
+/// Reports the partition's current reap round, which a new replica needs before it accepts data.
 void RoundVoter::ask(NodeId from, const RoundCall& call) {
   const Copy& copy = core_.copies.at(call.partition);
   const bool knows = copy.state == CopyState::kWhole && copy.empties_to == 0;
@@ -81,8 +82,8 @@ void RoundVoter::ask(NodeId from, const RoundCall& call) {
   answer(from, reply);
 }
 
-/// Whether this copy and the caller's are two of the partition's owners, by one document and in no
-/// transition.
+/// Returns whether this node and the sender are both replicas under the same configuration, the
+/// partition is not moving, and the local replica is fully bootstrapped.
 bool RoundVoter::may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t document) const {
   const Copy& copy = core_.copies.at(partition);
   return document == core_.document_version() && epoch == core_.epoch(partition) &&
@@ -123,7 +124,7 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   if (may_vote(from, call.partition, call.epoch, call.document)) {
     core_.see_round(call.partition, call.base);
   }
-  // No number is voted for twice, so it never stands for two lists.
+  // Never vote for a round number twice, so that it identifies a single list of keys.
   const bool is_new = call.round > std::max({mark.clean, mark.round, mark.bar});
   if (!may_vote(from, call.partition, call.epoch, call.document) || call.base != mark.round ||
       !is_new || now.mono_us < core_.copies.at(call.partition).pulls_until_us) {
@@ -132,8 +133,8 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   take_items(make_task(from, call), now);
 }
 
-/// From here on this node takes in no hint that might bring back what the round reaps, and it has
-/// none.
+/// Confirms that this node has no hints for the partition, and from now on rejects hints that could
+/// resurrect data reaped in this round.
 void RoundVoter::bar(NodeId from, const RoundCall& call, Now now) {
   Copy& copy = core_.copies.at(call.partition);
   const bool is_owner = core_.cluster().holds(call.partition, core_.self);
@@ -164,7 +165,8 @@ void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   Task& task = make_task(from, call);
-  // Nothing goes before the mark is safe: after a crash the copy must know what it may not take in.
+  // Store the round number before removing anything, so that the replica still rejects stale data
+  // after a crash.
   this->mark(task, copy.mark, now);
 }
 
@@ -190,7 +192,7 @@ void RoundVoter::marked(Task& call, bool ok, Now now) {
   if (call.part == RoundPart::kCommit) {
     answer(call.from, call.request, RoundStatus::kOk, call.partition);
     if (copy.reaped.size() + call.items.size() > kReapedMax) {
-      copy.reaped.clear();  // some may come back once more, to go with another round
+      copy.reaped.clear();  // Any tombstones that return are reaped in a later round.
     }
     for (const Item& item : call.items) {
       if (item.is_drop && copy.mark.round == call.round) {
@@ -230,7 +232,7 @@ void RoundVoter::take_items(Task& call, Now now) {
     const size_t index = call.next++;
     const KeyRef key = call.items[index].key.ref();
     if (core_.has_layers() && core_.placed(key).partition != call.partition) {
-      continue;  // split off since: this round is not its partition's
+      continue;  // The key has since moved to a partition in another layer.
     }
     if (const Collection* large = core_.large_keys.find(key); large != nullptr) {
       take_item(call, index, large->outline(), now);
@@ -249,7 +251,7 @@ void RoundVoter::take_items(Task& call, Now now) {
   item_done(call, now);
 }
 
-/// Of a large collection that is in memory, `state` may be the outline.
+/// Votes on or reaps one key. For a cached large collection, `state` may be only its summary.
 void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now) {
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundPart::kPrepare;
@@ -272,8 +274,8 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
   }
 }
 
-/// Stored once more: the vote says that the state is held as safely as writes are, and what is
-/// shown may still be on its way to the engine.
+/// Stores the state again before voting for it. The vote promises that the state is as durable as a
+/// normal write, but the loaded state may not have reached the engine yet.
 void RoundVoter::hold_item(Task& call, size_t index, const State& state, const LiveMark& mark,
                            Now now) {
   const KeyRef key = call.items[index].key.ref();

@@ -11,8 +11,9 @@
 
 namespace kindred {
 
-/// What a node answers to calls about reap rounds, those of its own among them: as an owner it
-/// votes, and does what was agreed; as a member it vouches for its hints. docs/design/reaping.md
+/// The participant side of reap rounds, including those that this node drives. A replica votes on
+/// the keys and removes them after the commit. Every member confirms that it holds no hints for the
+/// partition. See docs/design/reaping.md.
 class RoundVoter {
  public:
   explicit RoundVoter(ShardCore& core);
@@ -22,7 +23,7 @@ class RoundVoter {
   void on_stored(uint64_t id, bool ok, Now now);
   bool active() const { return table_.size() != 0; }
 
-  /// Answers to calls of this node.
+  /// A reply to a request from this node's own Reaper.
   struct OwnReply {
     RoundReply reply;
     std::string agreed;
@@ -35,11 +36,11 @@ class RoundVoter {
     Digest digest = 0;
     bool is_drop = false;
   };
-  /// A call being worked on, or one of its keys that waits for the engine.
+  /// A request in progress, or one of its keys that is waiting for the storage engine.
   struct Task {
     uint64_t id = 0;
     bool is_key = false;
-    // Of a call.
+    // These fields describe a request.
     NodeId from = 0;
     MessageId request = 0;
     RoundPart part = RoundPart::kPrepare;
@@ -51,11 +52,11 @@ class RoundVoter {
     std::vector<ActorId> in_use;
     std::vector<Item> items;
     std::string agreed;
-    size_t next = 0;  // of the items, to be begun
-    size_t open = 0;  // items under way, and one while some are being begun
+    size_t next = 0;  // The index of the next item to start.
+    size_t open = 0;  // The number of items in progress, plus one while take_items() runs.
     bool has_failed = false;
     bool is_marking = false;
-    // Of a key.
+    // These fields identify a key by its request and item index.
     uint64_t call = 0;
     size_t index = 0;
     void reset() { *this = Task{}; }

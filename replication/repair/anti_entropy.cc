@@ -6,13 +6,14 @@ namespace kindred {
 
 namespace {
 
-// Of a shard at a time; of those whose copies differ, only a few.
+// The limit on concurrent exchanges per shard. Only a few of them may go beyond the root hash.
 constexpr size_t kExchangesMax = 256;
 
 }  // namespace
 
-/// Of two owners one begins, so that a pair is compared once a cycle. Which one differs from
-/// partition to partition, and from cycle to cycle, as only who begins learns what was found.
+/// Returns whether this node initiates the exchange with `peer`, so that each pair is compared once
+/// per cycle. The role alternates by partition and cycle, because only the initiator sees the
+/// result.
 bool AntiEntropy::begins(uint16_t partition, NodeId peer) const {
   return (core_.self < peer) == ((partition + cycles_) % 2 == 0);
 }
@@ -21,7 +22,7 @@ void AntiEntropy::start_cycle(Now now) {
   if (!core_.has_cluster() || core_.draining || !core_.takes_writes()) {
     return;
   }
-  core_.has_unfit_tree = true;  // copies grow: looked at once a cycle
+  core_.has_unfit_tree = true;  // Check once per cycle whether the trees need resizing.
   if (is_cycle_) {
     return;
   }
@@ -98,7 +99,7 @@ void AntiEntropy::go_on(Now now) {
     again = exchanges_.has_ended();
     for (auto pair = waiting_.begin(); pair != waiting_.end() && running_.size() < kExchangesMax;) {
       if (find_running(*pair) != running_.end()) {
-        ++pair;  // asked for twice: one after the other
+        ++pair;  // Exchanges of the same pair run one at a time.
         continue;
       }
       const Pair next = *pair;

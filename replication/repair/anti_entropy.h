@@ -12,15 +12,15 @@
 
 namespace kindred {
 
-/// Decides which copies exchange with whom and when: in each cycle every pair of a partition's
-/// owners once, a few at a time; and at once what an operator asks for.
+/// Schedules anti-entropy exchanges. Each cycle compares every pair of a partition's replicas once,
+/// with limited concurrency. Explicit repair requests run first.
 class AntiEntropy {
  public:
   AntiEntropy(ShardCore& core, CatchUps& catch_ups) : core_(core), exchanges_(core, catch_ups) {}
 
-  /// The time for the next cycle has come; one under way goes on instead.
+  /// Starts a cycle, unless the previous one is still running.
   void start_cycle(Now now);
-  /// Shard::repair().
+  /// Implements Shard::repair() by comparing the partition with all its other replicas.
   void repair(uint16_t partition, RepairToken token, Now now);
   /// Runs one exchange as soon as possible. `done` may be empty, and may be called within this
   /// call.
@@ -31,7 +31,7 @@ class AntiEntropy {
     return exchanges_.running() > 0 || exchanges_.has_ended() || !waiting_.empty();
   }
 
-  /// Calls a step of the exchanges and deals with those that it ended.
+  /// Invokes `call` on the Exchanges object, and then handles the exchanges that finished.
   template <typename Step>
   void step(Now now, Step call) {
     call(exchanges_);
@@ -46,12 +46,13 @@ class AntiEntropy {
   };
   struct Running {
     Pair pair;
-    uint64_t number = 0;  // of all that began
+    uint64_t number = 0;  // The sequence number of the exchange.
   };
   struct Repair {
     std::function<void(const RepairReport&)> done;
-    uint64_t begun_before = 0;  // exchanges up to this number may have compared too early
-    std::vector<Pair> pairs;    // not yet ended
+    /// Exchanges up to this sequence number started before the request and do not count.
+    uint64_t begun_before = 0;
+    std::vector<Pair> pairs;  // The exchanges that have not finished.
     RepairReport report;
   };
 
@@ -69,9 +70,9 @@ class AntiEntropy {
   std::deque<Pair> waiting_;
   std::vector<Running> running_;
   uint64_t begun_ = 0;
-  std::multimap<uint16_t, Repair> repairs_;  // by partition
+  std::multimap<uint16_t, Repair> repairs_;  // Keyed by partition.
   bool is_cycle_ = false;
-  bool has_missed_ = false;  // an exchange of the cycle came to nothing
+  bool has_missed_ = false;  // Whether an exchange in this cycle failed.
   uint64_t cycle_began_us_ = 0;
   uint64_t cycles_ = 0;
 };

@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-// The throttle: with a tick every 5 ms, 50,000 keys a second and shard at most.
+// With a tick every 5 ms, these limits allow about 50,000 keys per second and shard.
 constexpr size_t kPartitionsMax = 2;
 constexpr uint32_t kDeparturePageEntriesMax = 128;
 constexpr uint32_t kDeparturePageBytesMax = 1U << 20;
@@ -31,7 +31,7 @@ const Departure::Progress* Departure::progress(uint16_t partition) const {
   return place == leaving_.end() ? nullptr : &place->second.progress;
 }
 
-/// Range reads are told apart from items by their kind.
+/// Returns an id for a range read. Its IdKind distinguishes it from item ids.
 uint64_t Departure::next_id() {
   return counted_id(core_.config.shard_index, IdKind::kDepartureRead, ++counter_);
 }
@@ -81,7 +81,7 @@ void Departure::tick(Now now) {
 
 void Departure::go_on(uint16_t partition, Leaving& leaving, Now now) {
   if (leaving.epoch != core_.epoch(partition)) {
-    rewind(partition, leaving);  // there may be owners that have nothing of it yet
+    rewind(partition, leaving);  // The partition may have new replicas that lack earlier pages.
   }
   const bool is_late = leaving.has_page && now.mono_us > leaving.page_ends_us;
   if (is_late || leaving.page_failed) {
@@ -93,8 +93,8 @@ void Departure::go_on(uint16_t partition, Leaving& leaving, Now now) {
   if (leaving.has_page || now.mono_us < leaving.next_page_us) {
     return;
   }
-  // What its owners reaped since must not come back: what it has goes without being handed over.
-  // All that was acknowledged is with them, or no round would have come about.
+  // A replica that missed a reap round could resurrect deleted data, so erase it without a
+  // transfer. The round proves that the current replicas have every acknowledged write.
   if (!leaving.erases && core_.copies.at(partition).empties_to != 0) {
     rewind(partition, leaving);
     leaving.erases = true;
@@ -173,11 +173,11 @@ void Departure::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
   }
 }
 
-/// Asks every holder for its digest of the key.
+/// Asks every current replica for its digest of the key.
 void Departure::hand_over(Leaving& leaving, const RangeEntry& entry) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return;  // damaged since it was read: a check of the engine puts such records aside
+    return;  // Skip the corrupt record. The storage integrity check quarantines such records.
   }
   const bool partly_flushed = core_.filter(entry.key, state);
   if (state.never_written()) {
@@ -295,7 +295,7 @@ void Departure::page_done(uint16_t partition, Leaving& leaving) {
   leaving.has_page = false;
   leaving.place = leaving.page_end;
   if (!leaving.page_is_last) {
-    return;  // the next tick reads on
+    return;  // The next tick reads the next page.
   }
   if (leaving.erases) {
     return end(partition);
@@ -304,8 +304,8 @@ void Departure::page_done(uint16_t partition, Leaving& leaving) {
   leaving.place.go_to_begin(partition, core_.partitions());
 }
 
-/// Nothing writes to a departing copy, so the record is what a load would show. One whose erasing
-/// is lost in a crash is found, and handed over once more, at the next start.
+/// Erases a record, which is current because a departing replica accepts no writes. If a crash
+/// loses the delete, the record is handed off again after the restart.
 bool Departure::erase(const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
@@ -325,7 +325,8 @@ void Departure::end(uint16_t partition) {
   core_.forget_mark(partition);
   if (std::exchange(copy.lacks_records, false) &&
       core_.save_mark(partition, {}, 0) == StoreStatus::kFailed) {
-    ++core_.metrics.storage_failures;  // the next copy might be filled once more than it needs
+    // At worst, a future replica of this partition bootstraps once more than necessary.
+    ++core_.metrics.storage_failures;
   }
   ++core_.metrics.departed_copies;
   pending_scan_ = true;

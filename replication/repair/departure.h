@@ -15,16 +15,18 @@
 
 namespace kindred {
 
-/// Hands over departing copies, which no preference list names any more, and erases them. Page by
-/// page, a few partitions at a time: each key's digest is compared with every holder's, the full
-/// state is sent where they differ, and a page is done once all holders have it. What goes wrong
-/// (a holder is down, or goes by another epoch) is begun again from that page; new owners get all.
+/// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
+/// assigned to this node.
+///
+/// It scans a few partitions at a time in pages, compares each key's digest with every current
+/// replica, and sends the full state if they differ. A page is done when all replicas have it. A
+/// failed page is retried, and a change of the partition's epoch restarts the scan.
 class Departure {
  public:
   /// `coordinator` outlives this.
   Departure(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator);
 
-  /// How far a copy has come; null where none of the partition is under way.
+  /// The progress of a handoff. progress() returns null if the partition has none running.
   struct Progress {
     uint64_t keys = 0;
     uint64_t bytes = 0;
@@ -37,37 +39,38 @@ class Departure {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer);
   void on_new_cluster();
-  /// Departing copies that wait for a holder count as active too.
+  /// Returns whether any handoff is pending, including those waiting for a replica to come up.
   bool active() const { return !leaving_.empty() || pending_scan_; }
-  /// A copy departs that was found at start.
+  /// Schedules a search for replicas to hand off, such as those found at startup.
   void look_again() { pending_scan_ = true; }
 
  private:
-  /// One partition under way.
+  /// The handoff state of one partition.
   struct Leaving {
     Epoch epoch = 0;
-    bool erases = false;   // all is handed over
-    KeyPlace place;        // everything up to here is done
-    uint64_t request = 0;  // the page being read
-    Rounds rounds;         // when it was asked for
+    bool erases = false;  // Whether the transfer is complete and local records are being erased.
+    KeyPlace place;  // All keys up to this position are done.
+    uint64_t request = 0;  // The id of the pending page read.
+    Rounds rounds;  // The reap rounds at the time the page was requested.
     bool has_page = false;
     bool page_failed = false;
     bool page_is_last = false;
-    size_t items_left = 0;  // of the page
+    size_t items_left = 0;  // The number of unconfirmed keys in the page.
     KeyPlace page_end;
     uint64_t next_page_us = 0;
     uint64_t page_ends_us = 0;
     Progress progress;
   };
-  /// A key of a page, on its way to the holders.
+  /// A key that is being transferred to the current replicas.
   struct Item {
     uint64_t id = 0;
     uint16_t partition = 0;
     KeyHolder key;
-    Value record;   // owned
-    Rounds rounds;  // when the page was asked for
+    Value record;  // The encoded state, which outlives the page.
+    Rounds rounds;  // The reap rounds at the time the page was requested.
     Digest digest = 0;
-    boost::container::small_vector<NodeId, 4> waiting;  // holders that have not said they have it
+    /// The replicas that have not confirmed the key yet.
+    boost::container::small_vector<NodeId, 4> waiting;
     void reset() {
       record = Value();
       waiting.clear();

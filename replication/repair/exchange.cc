@@ -13,9 +13,9 @@ namespace {
 constexpr uint32_t kDigestsPerPage = 1024;
 constexpr uint32_t kOwnEntriesMax = 256;
 constexpr uint32_t kOwnBytesMax = 1U << 20;
-constexpr size_t kFetchesMax = 32;      // of one exchange at a time
-constexpr size_t kDeepMax = 4;          // exchanges of copies that differ, at a time
-constexpr uint64_t kMessageBytes = 32;  // the fixed part, about
+constexpr size_t kFetchesMax = 32;  // The limit on concurrent key fetches per exchange.
+constexpr size_t kDeepMax = 4;  // The limit on exchanges that go beyond the root hash.
+constexpr uint64_t kMessageBytes = 32;  // The approximate overhead of a message.
 
 // The order in which records are stored.
 bool is_before(const KeyRef& a, const KeyRef& b) {
@@ -60,7 +60,7 @@ Exchanges::Exchange* Exchanges::find(NodeId from, uint64_t id) {
                                                                                    : nullptr;
 }
 
-/// Whether a peer's answer can be worked with.
+/// Returns whether a reply succeeded, and requests the peer's configuration if ours is stale.
 bool Exchanges::usable(NodeId from, FetchStatus status) {
   if (status == FetchStatus::kStale) {
     core_.ports.document_wanted(from);
@@ -73,7 +73,8 @@ void Exchanges::count_bytes(Exchange& exchange, uint64_t bytes) {
   core_.budget.spend(BackgroundWork::kExchanges, bytes);
 }
 
-/// Whether it may ask for more than the root, or has nothing more to ask; else it waits.
+/// Returns whether the exchange may continue. It is queued if it needs to go beyond the root hash
+/// and too many others are doing so.
 bool Exchanges::may_go_deep(Exchange& exchange) {
   const bool is_probe = !exchange.descent->knows_root() || exchange.descent->is_over();
   if (exchange.is_deep || is_probe) {
@@ -100,8 +101,8 @@ void Exchanges::go_on(Now now) {
   }
 }
 
-/// Goes on as far as it can without an answer. Ends the exchange where it is over: nothing may be
-/// done with it afterwards.
+/// Advances the exchange until it must wait. This may finish and free the exchange, so the caller
+/// must not use it afterwards.
 void Exchanges::advance(Exchange& exchange, Now now) {
   if (exchange.is_waiting) {
     return;
@@ -135,7 +136,7 @@ void Exchanges::advance(Exchange& exchange, Now now) {
   }
 }
 
-/// Turns to the next span whose keys are to be compared; false where none is known.
+/// Selects the next key range to compare. Returns false if none is pending.
 bool Exchanges::next_span(Exchange& exchange) {
   exchange.span = exchange.descent->take_span(tree_of(exchange));
   if (exchange.span) {
@@ -144,7 +145,7 @@ bool Exchanges::next_span(Exchange& exchange) {
   return exchange.span.has_value();
 }
 
-/// The next question to the peer; false where there is none.
+/// Sends the next request to the peer. Returns false if nothing is left to request.
 bool Exchanges::ask_more(Exchange& exchange) {
   if (exchange.span || next_span(exchange)) {
     ask_digests(exchange);
@@ -238,7 +239,7 @@ void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, 
   advance(*exchange, now);
 }
 
-/// This side's part of the page: up to the peer's last key, or to the end of the span.
+/// Reads the local keys in the range that the peer's page covers.
 void Exchanges::read_own(Exchange& exchange) {
   table_.renew(exchange);
   FetchRange range = exchange.own.range(exchange.end.partition, exchange.id);
@@ -289,7 +290,7 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
   advance(*exchange, now);
 }
 
-/// One of this side's keys against the peer's, both in their order. False where it is damaged.
+/// Compares the next local key with the peer's sorted page. Returns false if its record is corrupt.
 bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
@@ -351,7 +352,7 @@ void Exchanges::fetch_some(Exchange& exchange) {
   }
 }
 
-/// The peer lacks a key: it gets the state as it was read.
+/// Sends a scanned record that the peer lacks.
 void Exchanges::push(Exchange& exchange, const RangeEntry& entry, Now now) {
   ExchangedKey& key = keys_.make();
   key.exchange = exchange.id;

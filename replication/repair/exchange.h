@@ -17,29 +17,29 @@
 
 namespace kindred {
 
-/// What an exchange came to.
+/// The result of an anti-entropy exchange.
 struct ExchangeEnd {
   uint16_t partition = 0;
   NodeId peer = 0;
-  bool ok = false;  // both copies hold what either held when it was compared
+  bool ok = false;  // Whether both replicas now hold everything that either held when compared.
   uint64_t keys_compared = 0;
-  uint64_t keys_repaired = 0;  // stored here or sent there
-  uint64_t bytes = 0;          // of trees, keys and states, both ways
+  uint64_t keys_repaired = 0;  // Keys updated locally or sent to the peer.
+  uint64_t bytes = 0;  // Bytes transferred in both directions.
 };
 
-/// Exchanges of this node's copies with others': compares the trees, then the digests of the keys
-/// under nodes that differ, then merges the states of keys that differ, both ways. The peer only
-/// answers. Any number may compare their roots at a time; few go on from there, the others wait.
-/// docs/design/anti-entropy.md
+/// Runs the anti-entropy exchanges that this node initiates. An exchange compares the Merkle trees
+/// of two replicas, then the key digests in the ranges that differ, and then merges the differing
+/// keys in both directions. Many exchanges can compare roots at once, but only a few at a time go
+/// deeper. See docs/design/anti-entropy.md.
 class Exchanges {
  public:
   Exchanges(ShardCore& core, CatchUps& catch_ups);
 
-  /// False where the copy here can't be compared now.
+  /// Starts an exchange. Returns false if the local replica is not ready or the peer is down.
   bool start(uint16_t partition, NodeId peer, Now now);
   size_t running() const { return table_.size(); }
   bool has_ended() const { return !ended_.empty(); }
-  /// Those that ended since the last call.
+  /// Returns the exchanges that have finished since the last call.
   std::vector<ExchangeEnd> take_ended() { return std::exchange(ended_, {}); }
 
   void on_tree_reply(NodeId from, const TreeReply& reply, Now now);
@@ -51,7 +51,7 @@ class Exchanges {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer);
   void tick(Now now);
-  /// Goes on with those that wait where others have ended.
+  /// Resumes queued exchanges as far as the concurrency limit allows.
   void go_on(Now now);
 
  private:
@@ -65,32 +65,32 @@ class Exchanges {
     Epoch epoch = 0;
     Stamp flush_stamp = 0;
     uint64_t begun_us = 0;
-    uint64_t heard_us = 0;    // when it last came on
-    Rounds own_rounds;        // when this side's part of the page was asked for
-    bool is_waiting = false;  // for the peer's or the engine's answer to `id`
-    bool is_queued = false;   // the roots differ; for its turn to go on
-    bool is_deep = false;     // went on from there
+    uint64_t heard_us = 0;  // The time of the last progress.
+    Rounds own_rounds;  // The reap rounds at the time the local page was requested.
+    bool is_waiting = false;  // Whether a reply from the peer or the engine is outstanding.
+    bool is_queued = false;  // Whether the concurrency limit has queued this exchange.
+    bool is_deep = false;  // Whether the exchange has gone beyond the root hash.
     std::optional<Descent> descent;
-    std::optional<KeySpan> span;  // whose keys are being compared, page by page
+    std::optional<KeySpan> span;  // The key range being compared, page by page.
     KeyPlace page_start;
-    KeyPlace own;  // how far this side has come in the page
+    KeyPlace own;  // The position of the local scan within the page.
     bool has_page = false;
     bool page_is_last = false;
-    bool own_is_read = false;  // all of this side's part of the page
+    bool own_is_read = false;  // Whether all local keys in the page's range have been read.
     std::vector<PeerKey> page;
-    size_t compared = 0;         // of the page's keys
-    std::vector<size_t> wanted;  // of them, to be fetched
-    size_t fetched = 0;          // of those
-    size_t open_keys = 0;        // states on their way
+    size_t compared = 0;  // The number of entries of `page` compared so far.
+    std::vector<size_t> wanted;  // The indexes in `page` of the keys to fetch.
+    size_t fetched = 0;  // The number of entries of `wanted` requested so far.
+    size_t open_keys = 0;  // The number of keys being transferred.
     void reset() { *this = Exchange{}; }
   };
-  /// A key whose states are being brought together.
+  /// A key whose local and remote states are being merged.
   struct ExchangedKey {
     uint64_t id = 0;
     uint64_t exchange = 0;
     KeyHolder key;
-    Value record;     // the peer's
-    Round clean = 0;  // what that is clean for
+    Value record;  // The peer's encoded state.
+    Round clean = 0;  // The record contains nothing that was reaped up to this round.
     bool is_storing = false;
     bool is_sending = false;
     bool is_catching_up = false;
@@ -132,8 +132,8 @@ class Exchanges {
   CatchUps& catch_ups_;
   OpTable<Exchange> table_;
   OpTable<ExchangedKey> keys_;
-  std::deque<uint64_t> queued_;  // those that wait for their turn, and some that don't any more
-  size_t deep_ = 0;              // that went on from their roots
+  std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may be stale.
+  size_t deep_ = 0;  // The number of exchanges that have gone beyond the root hash.
   std::vector<ExchangeEnd> ended_;
 };
 

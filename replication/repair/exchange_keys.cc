@@ -1,4 +1,4 @@
-// The states of keys that differ, and how an exchange ends.
+// The final stages of an anti-entropy exchange: merging the keys that differ, and finishing.
 #include <algorithm>
 #include <utility>
 
@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 
-constexpr uint64_t kSilenceUs = 5'000'000;  // without an answer an exchange is over
+constexpr uint64_t kSilenceUs = 5'000'000;  // An exchange fails after this long without progress.
 
 }  // namespace
 
@@ -71,7 +71,7 @@ void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, No
   merge_in(*key, *exchange, held, record.bytes(), now);
 }
 
-/// Both sides get the merge, where they don't hold it already.
+/// Merges the two states, and updates each replica that lacks part of the result.
 void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& held,
                          std::string_view record, Now now) {
   const KeyRef ref = key.key.ref();
@@ -86,12 +86,12 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
   core_.filter(ref, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   if (core_.is_reaped(ref, incoming)) {
-    incoming.clear();  // the peer has not done yet what was agreed
+    incoming.clear();  // This state has been reaped, but the peer has not removed it yet.
   }
   const State merged = merge(held, incoming);
   const bool is_news_here = !includes(held, incoming);
   const bool is_news_there = !includes(incoming, held) && !KINDRED_BUG(exchange_sends_nothing);
-  // Of large values that meet, each side's store makes the record: the peer gets what is held here.
+  // If the merged state is slow to encode, send the local state and let the peer merge it.
   const bool is_slow = core_.is_slow_to_encode(ref, merged);
   const std::string_view bytes = core_.ports.encode(ref, is_slow ? held : merged);
   if (is_news_here) {
@@ -150,7 +150,7 @@ void Exchanges::on_stored(uint64_t id, bool ok, Now now) {
   key->is_storing = false;
   Exchange* exchange = table_.find(key->exchange);
   if (exchange == nullptr) {
-    return keys_.free(*key);  // the exchange is over; only this was awaited
+    return keys_.free(*key);  // The exchange ended while this write was pending.
   }
   if (!ok) {
     return fail(*exchange);
@@ -178,7 +178,7 @@ void Exchanges::on_peer_down(NodeId peer) {
   }
 }
 
-/// Goes on with those that wait for tokens, and ends those whose peer has gone silent.
+/// Resumes exchanges that were waiting for the rate limit, and fails those that have timed out.
 void Exchanges::tick(Now now) {
   for (const uint64_t id : table_.ids()) {
     Exchange* exchange = table_.find(id);
@@ -197,7 +197,8 @@ void Exchanges::tick(Now now) {
   }
 }
 
-/// A large state comes in parts, and is heard of only when it is whole. A catch-up ends by itself.
+/// Extends the timeout while a large value is being transferred, because its reply arrives only at
+/// the end. A catch-up of a large collection has its own timeout.
 void Exchanges::note_moving_states(Exchange& exchange, Now now) {
   exchange.heard_us =
       std::max(exchange.heard_us, core_.page_moved_us(exchange.id, exchange.begun_us));
@@ -216,7 +217,7 @@ void Exchanges::fail(Exchange& exchange) {
 void Exchanges::finish(Exchange& exchange, bool ok) {
   for (const uint64_t id : exchange.open_keys > 0 ? keys_.ids() : std::vector<uint64_t>()) {
     ExchangedKey* key = keys_.find(id);
-    // A store under way is waited for: it must be known if it fails.
+    // Keep keys with a pending write, so that a write failure is still noticed.
     if (key->exchange == exchange.id && !key->is_storing) {
       keys_.free(*key);
     }

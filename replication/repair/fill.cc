@@ -11,11 +11,12 @@ namespace kindred {
 
 namespace {
 
-constexpr size_t kFillsMax = 8;  // partitions at a time
+constexpr size_t kFillsMax = 8;  // The limit on concurrent bootstraps.
 constexpr uint32_t kFillPageEntriesMax = 256;
 constexpr uint32_t kFillPageBytesMax = 1U << 20;
 constexpr uint64_t kFillPageTimeoutUs = 5'000'000;
-constexpr uint64_t kFillingAgainUs = 2'000'000;  // a source that is filling may be whole by then
+// The delay before retrying a source that was itself bootstrapping.
+constexpr uint64_t kFillingAgainUs = 2'000'000;
 
 }  // namespace
 
@@ -51,7 +52,7 @@ void Fill::on_new_cluster() {
       continue;
     }
     if (fill->second.epoch != core_.epoch(fill->first)) {
-      forget_merged(fill->second);  // it has to do with other owners now
+      forget_merged(fill->second);  // The partition may have different replicas now.
       fill->second.epoch = core_.epoch(fill->first);
       rewind(fill->second);
     }
@@ -59,9 +60,9 @@ void Fill::on_new_cluster() {
   }
 }
 
-/// The lists to merge from. Whoever acknowledged something and lost it merges from enough of each
-/// list that it acknowledged for; an arriving copy has lost nothing, and takes what was written
-/// before it came from the old owners.
+/// Returns the preference lists to merge from. A replica that lost data needs enough sources from
+/// each list in which it acknowledged writes. A new replica only needs the earlier writes, which
+/// the old replicas have.
 std::vector<Fill::List> Fill::lists(uint16_t partition) const {
   const auto list = [this, partition](std::span<const NodeId> owners) {
     const bool is_member = std::find(owners.begin(), owners.end(), core_.self) != owners.end();
@@ -93,25 +94,25 @@ void Fill::forget_merged(PartitionFill& fill) {
   fill.log = {};
 }
 
-/// A source that is filling itself may have lost what it acknowledged: only where all are asked is
-/// there nobody left who could know more.
+/// Returns whether enough sources have been merged. A bootstrapping source may have lost
+/// acknowledged writes, so it counts only if all other replicas have been merged too.
 bool Fill::is_complete(uint16_t partition, const PartitionFill& fill) const {
   const std::vector<List> wanted = lists(partition);
   return std::all_of(wanted.begin(), wanted.end(), [&](const List& list) {
-    size_t whole = 0;
+    size_t complete_sources = 0;
     bool are_all = true;
     for (const NodeId node : list.owners) {
       const bool is_merged = fill.merged.contains(node);
       const bool is_merged_filling = fill.merged_filling.contains(node);
-      whole += is_merged || (is_merged_filling && KINDRED_BUG(filling_source_vouches)) ? 1 : 0;
+      complete_sources += is_merged || (is_merged_filling && KINDRED_BUG(filling_source_vouches)) ? 1 : 0;
       are_all = are_all && (node == core_.self || is_merged || is_merged_filling);
     }
-    return whole >= list.needed || are_all;
+    return complete_sources >= list.needed || are_all;
   });
 }
 
-/// The first after the last one asked that is up and has not been merged from, round the lists, or
-/// that was filling then and may be whole `again_us`.
+/// Returns the next live source in rotation that has not been merged, or 0. A source that was
+/// bootstrapping is eligible again once `again_us` reaches its retry time.
 NodeId Fill::next_source(uint16_t partition, const PartitionFill& fill, uint64_t again_us) const {
   NodeId first = 0;
   bool is_past_last = false;
@@ -146,7 +147,7 @@ void Fill::tick(Now now) {
     PartitionFill& fill = fills_[partition];
     const Copy& copy = core_.copies.at(partition);
     if (copy.empties_to != 0 || !copy.knows_round) {
-      rewind(fill);  // begins once that is over
+      rewind(fill);  // Wait until the replica is emptied and knows its reap round.
       continue;
     }
     if (fill.progress.source != 0 && fill.request != 0 &&
@@ -160,7 +161,7 @@ void Fill::tick(Now now) {
   }
 }
 
-/// Begins what is to be filled, as far as there is room.
+/// Starts pending bootstraps, up to the concurrency limit.
 void Fill::find_filling(Now now) {
   pending_scan_ = false;
   core_.has_new_filling = false;
@@ -193,13 +194,13 @@ void Fill::rewind(PartitionFill& fill) {
 
 void Fill::ask(uint16_t partition, PartitionFill& fill, Now now) {
   if (fill.actor != core_.copies.at(partition).actor) {
-    // The copy lost something meanwhile: what was merged before does not count.
+    // The replica has lost data again, so the sources merged so far no longer count.
     forget_merged(fill);
     fill.clean = ~Round{0};
     rewind(fill);
     fill.actor = core_.copies.at(partition).actor;
   }
-  // What fallbacks acked in place of others, fewer primaries hold: so all in reach are asked.
+  // With sloppy quorums a write may be on fewer than W replicas, so merge all reachable ones.
   const bool wants_all = core_.config.quorum.is_sloppy &&
                          core_.copies.at(partition).state == CopyState::kFilling &&
                          next_source(partition, fill, 0) != 0;
@@ -212,7 +213,7 @@ void Fill::ask(uint16_t partition, PartitionFill& fill, Now now) {
     copy.catches_up = false;
     const bool has_merged = !fill.merged.empty() || !fill.merged_filling.empty();
     if (has_merged) {
-      // What its sources vouch for it has too: it holds all that they held.
+      // The replica now holds all its sources' data, so it inherits their clean reap round.
       copy.mark.clean = std::max(copy.mark.clean, fill.clean);
     }
     const bool has_lacked = std::exchange(copy.lacks_records, false);
@@ -230,13 +231,13 @@ void Fill::ask(uint16_t partition, PartitionFill& fill, Now now) {
     fill.progress.source = next_source(partition, fill, now.mono_us);
     fill.last_source = fill.progress.source;
     if (fill.progress.source == 0) {
-      return;  // nobody to ask now; the next tick looks again
+      return;  // No source is available. The next tick tries again.
     }
     fill.place.go_to_begin(partition, core_.partitions());
     fill.is_source_whole = true;
   }
   if (!core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
-    return;  // the next tick goes on
+    return;  // The next tick tries again.
   }
   FetchRange range = fill.place.range(partition, next_id());
   range.epoch = fill.epoch;
@@ -258,8 +259,8 @@ void Fill::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
   }
   core_.see_round(reply.partition, reply.rounds.committed);
   const Copy& copy = core_.copies.at(reply.partition);
-  // Who has nothing brings nothing back: a copy that begins may wait for this one to be whole
-  // before it takes anything in.
+  // An empty source cannot resurrect reaped data. It must be accepted, because it may be a new
+  // replica that is waiting for this bootstrap to finish.
   const bool is_clean =
       reply.rounds.clean >= copy.mark.round || (reply.entries.empty() && reply.done);
   const bool usable = (reply.status == FetchStatus::kOk || reply.status == FetchStatus::kFilling) &&
@@ -277,7 +278,7 @@ void Fill::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
   } else if (!reply.done) {
     return rewind(*fill);
   }
-  ++fill->stores_waiting;  // held while the page is walked, so that it can't end half way
+  ++fill->stores_waiting;  // The extra count keeps the page from completing during the loop.
   for (const RangeEntry& entry : reply.entries) {
     ++fill->progress.keys;
     const uint64_t bytes = entry.key.key.size() + entry.record.size();
@@ -343,7 +344,7 @@ void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const St
   State incoming;
   const Copy& copy = core_.copies.at(key.partition);
   if (copy.empties_to != 0 || fill.page_clean < copy.mark.round) {
-    fill.failed = true;  // rounds went on meanwhile
+    fill.failed = true;  // A newer reap round has made this page stale.
     return;
   }
   if (!core_.ports.decode(key, record, &incoming)) {
@@ -353,8 +354,8 @@ void Fill::merge_into(uint16_t, PartitionFill& fill, const KeyRef& key, const St
   }
   core_.filter(key, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
-  // What a write under way is to store may yet be refused, when this copy would be whole without
-  // it: it is stored again, which ends behind that.
+  // If the local state comes from a pending write, that write may still fail. Store the state again
+  // in that case, so that the bootstrap waits until it is durable.
   if (includes(held, incoming) &&
       (!core_.ports.is_storing(key) || KINDRED_BUG(fill_trusts_unstored))) {
     return;
@@ -416,10 +417,10 @@ void Fill::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now
   }
 }
 
-/// Everything of the page is held as safely as writes are: only now does it count.
+/// Continues after all writes of a page have failed or reached the configured durability.
 void Fill::page_done(uint16_t partition, PartitionFill& fill, Now now) {
   if (fill.failed) {
-    return rewind(fill);  // the next tick asks again
+    return rewind(fill);  // The next tick tries again.
   }
   if (fill.page_is_last && fill.progress.source != 0) {
     if (fill.is_source_whole) {

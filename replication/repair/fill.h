@@ -13,58 +13,63 @@
 
 namespace kindred {
 
-/// Makes filling and arriving copies whole: merges every key of the partition from enough other
-/// owners, page by page, a few partitions at a time: N-W+1 of a list that are whole, or all others,
-/// whole or not. Which lists, says docs/design/ring-changes.md. Only owners that go by the same
-/// epoch count.
+/// Bootstraps replicas that are new or have lost data, a few partitions at a time.
+///
+/// It merges all keys of the partition, page by page, from N-W+1 fully bootstrapped replicas or
+/// else from all other replicas. Only sources with the same partition epoch count. See
+/// docs/design/ring-changes.md for the sources used during a move.
 class Fill {
  public:
   Fill(ShardCore& core, CatchUps& catch_ups)
       : core_(core), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
-  /// How far a copy has come; null where none of the partition is under way.
+  /// The progress of a bootstrap. progress() returns null if the partition has none running.
   struct Progress {
-    NodeId source = 0;  // being read, 0: none now
+    NodeId source = 0;  // The node being read from, or 0 for none.
     uint64_t keys = 0;
     uint64_t bytes = 0;
   };
   const Progress* progress(uint16_t partition) const;
 
-  /// Looks for copies that became filling, and goes on with those that wait. Call on every tick.
+  /// Starts new bootstraps and resumes waiting ones. Call on every tick.
   void tick(Now now);
   void on_range_reply(NodeId from, const FetchRangeReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_down(NodeId peer);
-  /// Filling copies and no work that can be done for them now count as active too.
+  /// Returns whether any bootstrap is pending, even one that is currently blocked.
   bool active() const { return !fills_.empty() || pending_scan_ || core_.has_new_filling; }
   void on_new_cluster();
 
  private:
-  /// One page under way from one source.
+  /// The bootstrap state of one partition, which reads one page from one source at a time.
   struct PartitionFill {
-    uint64_t number = 0;                        // a later fill of the partition has another
-    boost::container::flat_set<NodeId> merged;  // sources read to their end, whole all along
-    std::map<NodeId, uint64_t> merged_filling;  // those that were not: asked again from then
-    Epoch epoch = 0;                            // under which they were read
-    LogPosition log;                            // the latest position that a source had committed
-    bool is_source_whole = true;                // said so in each page yet
-    Progress progress;                          // its source: being read, 0: none
-    NodeId last_source = 0;                     // the others are tried before it is again
+    uint64_t number = 0;  // Distinguishes this bootstrap from later ones of the same partition.
+    /// The fully bootstrapped sources that have been merged completely.
+    boost::container::flat_set<NodeId> merged;
+    /// The merged sources that were themselves bootstrapping, with the time at which to retry each.
+    std::map<NodeId, uint64_t> merged_filling;
+    Epoch epoch = 0;  // The partition epoch in which the sources were read.
+    LogPosition log;  // The latest log position that any source had committed.
+    /// Whether the source reported being fully bootstrapped with every page so far.
+    bool is_source_whole = true;
+    Progress progress;
+    NodeId last_source = 0;  // The previous source. Sources are tried in rotation.
     MessageId request = 0;
     uint64_t asked_us = 0;
-    KeyPlace place;  // everything up to here is merged
+    KeyPlace place;  // All keys up to this position have been merged.
     bool page_is_last = false;
     uint32_t stores_waiting = 0;
-    bool failed = false;  // a store of this page failed: read it again
+    bool failed = false;  // Whether a key of the current page could not be merged.
     ActorId actor = 0;
-    Round page_clean = 0;     // what the page being merged is clean for
-    Round clean = ~Round{0};  // what all pages merged were clean for
+    Round page_clean = 0;  // The current page contains nothing reaped up to this round.
+    Round clean = ~Round{0};  // The lowest `page_clean` of all merged pages.
   };
-  /// Whose a load or a store is. It may outlive that fill, where the partition leaves meanwhile.
+  /// Identifies the bootstrap that issued a load or store. The operation can outlive the bootstrap
+  /// if the partition moves away.
   struct Origin {
     uint16_t partition = 0;
-    uint64_t fill = 0;  // its number
+    uint64_t fill = 0;  // The bootstrap's `number`.
   };
   struct WaitingLoad {
     Origin origin;
@@ -98,9 +103,9 @@ class Fill {
   ShardCore& core_;
   CatchUps& catch_ups_;
   std::map<uint16_t, PartitionFill> fills_;
-  std::map<uint64_t, Origin> stores_;  // by token
+  std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
   std::map<uint64_t, WaitingLoad> loads_;
-  uint64_t counter_;  // of ids, from a number that no earlier run began with
+  uint64_t counter_;  // The request id counter, which starts at a different value in each run.
   uint64_t fills_begun_ = 0;
   bool pending_scan_ = true;
 };

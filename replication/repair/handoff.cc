@@ -14,9 +14,9 @@ constexpr uint32_t kHintPageBytesMax = 1U << 20;
 constexpr uint64_t kBackoffFirstUs = 100'000;
 constexpr uint64_t kBackoffMaxUs = 10'000'000;
 constexpr double kUsPerSecond = 1e6;
-constexpr double kBurstS = 0.1;               // of the budget may be saved up
-constexpr double kBytesAHint = 512;           // that a hint costs at least
-constexpr uint64_t kLookAgainUs = 1'000'000;  // for hints that have grown old
+constexpr double kBurstS = 0.1;  // The burst allowance, in seconds of the rate limit.
+constexpr double kBytesAHint = 512;  // The minimum cost of a hint.
+constexpr uint64_t kLookAgainUs = 1'000'000;  // The interval between scans for expired hints.
 
 }  // namespace
 
@@ -79,7 +79,7 @@ void Handoff::tick(Now now) {
   }
 }
 
-/// Where hints of a partition go now.
+/// Decides where to deliver the target's hints for a partition.
 Handoff::Way Handoff::way_of(NodeId target, uint16_t partition, Now now) const {
   const auto all_up = [this](const std::vector<NodeId>& nodes) {
     return !nodes.empty() && std::all_of(nodes.begin(), nodes.end(),
@@ -94,7 +94,7 @@ Handoff::Way Handoff::way_of(NodeId target, uint16_t partition, Now now) const {
   return is_old(core_.hints.oldest_ms(target), now) ? Way::kExpiring : Way::kNone;
 }
 
-/// Where hints of keys with the partition's slots go that can go somewhere.
+/// Returns the first available destination among all layers' partitions that cover these slots.
 Handoff::Way Handoff::way_of_any_layer(NodeId target, uint16_t partition, Now now) const {
   Way way = Way::kNone;
   for (uint32_t p = partition; p < core_.copies.size() && way == Way::kNone;
@@ -104,8 +104,8 @@ Handoff::Way Handoff::way_of_any_layer(NodeId target, uint16_t partition, Now no
   return way;
 }
 
-/// Whether the other primaries are to have it. A node that leaves, or is about to be restarted,
-/// waits for no target.
+/// Returns whether a hint should go to the other replicas instead of waiting for its target. That
+/// is always the case if this node is leaving or being drained.
 bool Handoff::is_old(uint64_t since_ms, Now now) const {
   const bool is_late = since_ms + core_.config.hint_ttl_ms < now.cluster_ms && core_.knows_time;
   return core_.is_leaving() || core_.yields || is_late;
@@ -120,7 +120,7 @@ std::vector<NodeId> Handoff::receivers(NodeId target, uint16_t partition, Way wa
   return nodes;
 }
 
-/// The next partition, from the target's position on and around, whose hints can go somewhere.
+/// Selects the next partition in rotation that has deliverable hints. Returns false if none has.
 bool Handoff::choose_partition(NodeId whose, Target& target, Now now) const {
   const std::vector<uint16_t> partitions = core_.hints.partitions_of(whose);
   const auto begin =
@@ -170,8 +170,8 @@ bool Handoff::is_being_read(const Target& target, Now now) const {
   return moved_us != 0 && now.mono_us < moved_us + 4 * request_timeout_us();
 }
 
-/// Whether a large hint for the target is on its way, however long that takes: sent again from its
-/// beginning it would take as long.
+/// Returns whether the transfer of a large hint is still making progress. Timing it out would not
+/// help, because a retry would take just as long.
 bool Handoff::is_moving(NodeId whose, Now now) {
   for (const uint64_t id : items_.ids()) {
     const uint64_t moved_us =
@@ -215,7 +215,7 @@ void Handoff::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   if (ok && !entries.empty()) {
     target.place.go_behind(entries.back().key);
   }
-  ++target.items_left;  // so that the page can't end half way
+  ++target.items_left;  // The extra count keeps the page from completing during the loop.
   for (const RangeEntry& entry : entries) {
     deliver(target, entry, now);
   }
@@ -232,7 +232,7 @@ void Handoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   }
   const HintMark mark = hint_mark(entry.key, state);
   if (!mark.is_there) {
-    return;  // erased, and on its way to the engine
+    return;  // The hint was deleted, but the engine has not applied the delete yet.
   }
   const Way way =
       core_.has_layers() ? way_of(entry.key.hint_for, entry.key.partition, now) : target.way;
@@ -292,7 +292,7 @@ void Handoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   }
 }
 
-/// Where this node itself is among those who should have it. kFailed: not known to be stored.
+/// Delivers a hint to the local replica. The status is kFailed if the write cannot be confirmed.
 ReplicateAck Handoff::store_here(const Replicate& message, Now now) {
   Replicate own = message;
   own.id = 0;
@@ -339,7 +339,7 @@ void Handoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   }
 }
 
-/// It is where it belongs. It goes from here unless it has grown meanwhile.
+/// Reloads a delivered hint, so that it is deleted only if no write was added to it meanwhile.
 void Handoff::received(Item& item, Now now) {
   if (item.is_verifying) {
     return;
@@ -373,8 +373,8 @@ void Handoff::verified(Item& item, const State& state, Now now) {
   if (item.voids != 0 && state.is_newer_than(item.voids) && !KINDRED_BUG(newer_hint_dropped)) {
     return relabel(item, state, now);
   }
-  // One with versions from before that round was here when this node vouched that it had none: so
-  // it had been delivered, and came back with an older copy of the directory.
+  // A rejected hint with versions older than the reap round can be deleted too. This node had no
+  // hints during that round, so the hint was delivered earlier and came from a restored directory.
   if (!state.never_written() && digest(state) == item.digest) {
     const HintEnd why = item.voids != 0              ? HintEnd::kSuperseded
                         : item.way == Way::kExpiring ? HintEnd::kExpired
@@ -384,7 +384,8 @@ void Handoff::verified(Item& item, const State& state, Now now) {
   item_over(item, /*has_failed=*/false, now);
 }
 
-/// All that it has was written since: it is clean for that round, whatever it was merged into here.
+/// Marks a rejected hint as clean for the recipient's reap round. This is safe because all its
+/// versions were written after that round.
 void Handoff::relabel(Item& item, const State& state, Now now) {
   const KeyRef hint = item.hint.ref();
   State clean = state;
@@ -392,9 +393,9 @@ void Handoff::relabel(Item& item, const State& state, Now now) {
   const HintMark mark = hint_mark(hint, state);
   if (core_.commit_hint(hint, mark, clean, /*record=*/{}, core_.config.durability, 0) ==
       StoreStatus::kFailed) {
-    ++core_.metrics.storage_failures;  // it stays as it was
+    ++core_.metrics.storage_failures;  // The hint stays unchanged.
   }
-  item_over(item, /*has_failed=*/true, now);  // and is sent again
+  item_over(item, /*has_failed=*/true, now);  // Counting it as failed schedules a retry.
 }
 
 void Handoff::item_over(Item& item, bool has_failed, Now now) {
@@ -410,7 +411,7 @@ void Handoff::item_over(Item& item, bool has_failed, Now now) {
   }
 }
 
-/// On to the next page; later where something of this one was refused.
+/// Schedules the next page, with a backoff if a delivery in this page failed.
 void Handoff::page_over(Target& target, Now now) {
   target.has_page = false;
   if (target.has_failed) {
@@ -424,14 +425,14 @@ void Handoff::page_over(Target& target, Now now) {
     target.next_us = std::max(target.next_us, now.mono_us + kLookAgainUs);
   }
   if (target.page_is_last) {
-    ++target.partition;  // 16 bits wide: around is as good as any beginning
+    ++target.partition;  // Wrapping around is harmless.
     target.is_at_begin = true;
     target.page_is_last = false;
     target.has_skipped = false;
   }
 }
 
-/// Somebody does not answer.
+/// Abandons a page that has timed out.
 void Handoff::drop_page(NodeId whose, Target& target, Now now) {
   for (const uint64_t id : items_.ids()) {
     Item* item = items_.find(id);

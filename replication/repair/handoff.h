@@ -15,14 +15,15 @@
 
 namespace kindred {
 
-/// Brings hints to where they belong (paper, section 4.6): to their target when it is up; to all
-/// who hold the partition where the target does not any more; and, when they are older than
-/// hint-ttl-ms, to the other primaries. A hint goes once those have stored that very state. Page by
-/// page, a target's pages one after the other, within a budget of bytes, with backoff where
-/// somebody refuses. Knows nothing that a restart would have to bring back.
+/// Hinted handoff (Dynamo paper, section 4.6): delivers writes stored for unreachable replicas.
+///
+/// A hint goes to its target when the target is up, to all current replicas if the target no longer
+/// holds the partition, or to the other replicas once it is older than hint-ttl-ms. It is deleted
+/// when the recipients have stored that exact state. Delivery is paged and rate-limited, and backs
+/// off after failures. This class keeps no persistent state.
 class Handoff {
  public:
-  /// Both outlive this.
+  /// `core` and `replica` must outlive this object.
   Handoff(ShardCore& core, Replica& replica);
 
   void tick(Now now);
@@ -30,41 +31,42 @@ class Handoff {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_up(NodeId peer);
-  /// This node waits for no target any more.
+  /// Called when the node is being drained and stops keeping hints for targets that are down.
   void on_yield() { must_look_ = true; }
   void on_peer_down(NodeId peer, Now now);
-  /// Whether ticks are wanted: something can be delivered now, or may since the last tick.
+  /// Returns whether tick() may have hints to deliver.
   bool active() const;
 
  private:
   enum class Way : uint8_t { kToTarget, kToHolders, kExpiring, kNone };
-  /// The hints for one target: the page under way, and where the next one begins.
+  /// The delivery state for one target node.
   struct Target {
-    uint64_t next_us = 0;  // not before
+    uint64_t next_us = 0;  // The earliest time for the next page.
     uint64_t backoff_us = 0;
     uint64_t page_ends_us = 0;
-    uint64_t request = 0;  // range read under way
+    uint64_t request = 0;  // The id of the pending range read, or 0.
     uint32_t items_left = 0;
     uint16_t partition = 0;
     KeyPlace place;
-    Way way = Way::kNone;  // of the page
+    Way way = Way::kNone;  // The destination of the current page.
     bool has_page = false;
-    bool is_at_begin = true;    // of the partition
-    bool page_is_last = false;  // of the partition
-    bool has_failed = false;    // something of the page
-    bool has_skipped = false;   // something of the partition, which can go nowhere now
+    bool is_at_begin = true;  // Whether the partition's scan has yet to start.
+    bool page_is_last = false;  // Whether this is the partition's last page.
+    bool has_failed = false;  // Whether a delivery in this page failed.
+    bool has_skipped = false;  // Whether the scan skipped a hint that cannot be delivered yet.
   };
-  /// One hint on its way.
+  /// A hint that is being delivered.
   struct Item {
     uint64_t id = 0;
     KeyHolder hint;
-    Digest digest = 0;  // of the state as it lay in the engine
-    Round clean = 0;    // what that is clean for
-    Round voids = 0;    // a receiver goes by this round, and the hint may show what it reaped
+    Digest digest = 0;  // The digest of the hint as stored.
+    Round clean = 0;  // The hint contains nothing that was reaped up to this round.
+    Round voids = 0;  // The newer reap round for which a recipient rejected the hint, or 0.
     Way way = Way::kNone;
     uint8_t acks_missing = 0;
     boost::container::small_vector<NodeId, 3> waiting;
-    bool is_verifying = false;  // stored there; is it still the same here?
+    /// Whether the hint is being reloaded to check that it did not change during delivery.
+    bool is_verifying = false;
     void reset() {
       waiting.clear();
       is_verifying = false;
@@ -97,7 +99,8 @@ class Handoff {
   std::map<NodeId, Target> targets_;
   std::map<uint64_t, NodeId> reads_;
   uint64_t last_read_;
-  uint64_t seen_version_ = 0;  // of the book and the cluster, when it was last looked for work
+  /// The combined version of the hint index and the cluster state at the last tick.
+  uint64_t seen_version_ = 0;
   bool has_work_ = false;
   bool must_look_ = false;
   double budget_bytes_ = 0;

@@ -16,7 +16,7 @@ void Sweep::start(DatabaseSet databases) {
   request_ = 0;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
-    // What an earlier sweep has counted in part begins again too.
+    // Also restart any recount that an earlier sweep left unfinished.
     const DatabaseSet anew = databases | (copy.sweep ? copy.sweep->counts_anew : 0);
     copy.sweep.reset();
     if (copy.state != CopyState::kNone) {
@@ -67,7 +67,7 @@ void Sweep::end_partition() {
 
 void Sweep::read(Now now) {
   if (!core_.budget.may_begin(BackgroundWork::kSweeps, now.mono_us)) {
-    return;  // the next tick goes on
+    return;  // The next tick tries again.
   }
   const uint16_t partition = partitions_.back();
   const SweepTrack& track = *core_.copies.at(partition).sweep;
@@ -85,14 +85,14 @@ void Sweep::read(Now now) {
   core_.ports.read_range(range, range.id);
 }
 
-/// False where the engine refused to erase.
+/// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
 bool Sweep::take(const RangeEntry& entry, SweepTrack& track, Now now) {
   if (track.written.contains(entry.key.hash)) {
-    return true;  // counted as it was written, which may be after the page was read
+    return true;  // A concurrent write has counted the key, and this entry may be stale.
   }
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return true;  // whoever reads the key puts it aside
+    return true;  // The next read of the key quarantines the record.
   }
   core_.filter(entry.key, state);
   if (!state.never_written()) {
@@ -115,19 +115,19 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   }
   request_ = 0;
   if (!ok) {
-    return;  // the next tick reads the page again
+    return;  // The next tick retries the page.
   }
   Copy& copy = core_.copies.at(partitions_.back());
   SweepTrack& track = *copy.sweep;
   if (copy.state == CopyState::kNone && track.counts_anew != 0) {
-    end_partition();  // the copy went meanwhile, with all that it held
+    end_partition();  // The replica has been removed in the meantime.
     return;
   }
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(BackgroundWork::kSweeps,
                        BackgroundBudget::kBytesPerKey + entry.record.size());
     if (!take(entry, track, now)) {
-      return;  // as above, from this record on
+      return;  // The next tick retries from this record.
     }
     track.has_begun = true;
     track.slot = entry.key.slot;

@@ -8,18 +8,18 @@
 
 namespace kindred {
 
-/// Frees the space of what a flush made dead, page by page in the background, and counts anew what
-/// it left. Reads never show the dead meanwhile: ShardCore::load takes them away.
+/// Deletes flushed records in the background and recounts the remaining keys. Until then,
+/// ShardCore::load() hides flushed data from reads.
 class Sweep {
  public:
   explicit Sweep(ShardCore& core) : core_(core) {}
 
-  /// A flush: goes over all copies, whose counts of these databases begin at nothing.
+  /// Sweeps all local replicas after a flush, and recounts the keys of these databases.
   void start(DatabaseSet databases);
-  /// Goes over one copy, which was found to hold something dead; its count stays.
+  /// Sweeps one replica that was found to hold flushed records, without recounting it.
   void add(uint16_t partition);
-  /// Goes over one copy, whose count begins at nothing: it was found to be wrong, or some of the
-  /// keys are another copy's now.
+  /// Sweeps and recounts one replica whose count was wrong or whose keys partly moved to another
+  /// partition.
   void count_anew(uint16_t partition);
   void tick(Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
@@ -31,7 +31,7 @@ class Sweep {
   void end_partition();
 
   ShardCore& core_;
-  std::vector<uint16_t> partitions_;  // to do; the last one is under way
+  std::vector<uint16_t> partitions_;  // The partitions to sweep. The last one is in progress.
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
 };

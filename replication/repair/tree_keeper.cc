@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint32_t kBuildPageEntriesMax = 256;
 constexpr uint32_t kBuildPageBytesMax = 1U << 20;
-/// A check rests so many times as long as its page took.
+/// After each page, a verification pauses for this multiple of the time that the page took.
 constexpr uint64_t kCheckRest = 19;
 
 }  // namespace
@@ -35,7 +35,7 @@ void TreeKeeper::tick(Now now) {
   }
 }
 
-/// A check under way makes room for what can't wait.
+/// Picks the next tree to scan. A rebuild preempts a running verification.
 void TreeKeeper::find_work() {
   const bool is_found = core_.has_unfit_tree && find_unfit();
   if (!is_found && partition_ == kNone && has_unchecked_) {
@@ -84,11 +84,11 @@ bool TreeKeeper::find_unfit() {
 void TreeKeeper::read(Now now) {
   CopyTree& tree = core_.copies.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
-    partition_ = kNone;  // in doubt again, or gone
+    partition_ = kNone;  // The tree was invalidated again, or the replica was removed.
     return;
   }
   if (!core_.budget.may_begin(BackgroundWork::kRebuilds, now.mono_us)) {
-    return;  // the next tick goes on
+    return;  // The next tick tries again.
   }
   const uint64_t id = counted_id(core_.config.shard_index, IdKind::kTree, ++counter_);
   FetchRange range = place_.range(static_cast<uint16_t>(partition_), id);
@@ -114,14 +114,14 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;
   }
   if (!ok) {
-    return;  // the next tick reads the page again
+    return;  // The next tick retries the page.
   }
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(BackgroundWork::kRebuilds,
                        BackgroundBudget::kBytesPerKey + entry.record.size());
     State state;
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      core_.quarantine(entry.key);  // ends this build
+      core_.quarantine(entry.key);  // This also aborts the rebuild.
       partition_ = kNone;
       return;
     }

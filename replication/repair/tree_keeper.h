@@ -10,20 +10,19 @@
 
 namespace kindred {
 
-/// Keeps the trees of a shard's copies fitting: folds those that are too deep, and builds anew, in
-/// the background, those in doubt and those with too few leaves. One partition at a time, as fast
-/// as the budget of background work allows. Where nothing of that is to be done, it checks trees
-/// that a start took over, at a small part of the reader's time.
+/// Maintains the Merkle trees of a shard's replicas. It shrinks trees that are too deep, and
+/// rebuilds those that are too shallow or possibly wrong, one at a time within the background
+/// budget. When otherwise idle, it slowly verifies the trees that were loaded from disk at startup.
 class TreeKeeper {
  public:
   TreeKeeper(ShardCore& core, Sweep& sweep) : core_(core), sweep_(sweep) {}
 
-  /// Gives each partition of the shard an empty tree, where it has none.
+  /// Creates an empty tree for each of the shard's partitions that lacks one.
   void on_new_cluster();
   /// Call on every tick.
   void tick(Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
-  /// A tree was taken over.
+  /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
   bool active() const { return partition_ != kNone || core_.has_unfit_tree || has_unchecked_; }
 
@@ -40,14 +39,14 @@ class TreeKeeper {
 
   ShardCore& core_;
   Sweep& sweep_;
-  uint32_t partition_ = kNone;  // being built
-  uint32_t next_ = 0;           // where the search goes on
+  uint32_t partition_ = kNone;  // The partition being scanned.
+  uint32_t next_ = 0;  // The partition at which the search for work resumes.
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
   KeyPlace place_;
   bool has_unchecked_ = false;
-  bool is_check_ = false;  // what goes on is
-  uint64_t asked_us_ = 0;  // when the page was
+  bool is_check_ = false;  // Whether the current scan is a verification instead of a rebuild.
+  uint64_t asked_us_ = 0;  // The time at which the current page was requested.
   uint64_t rests_until_us_ = 0;
 };
 

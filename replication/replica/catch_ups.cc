@@ -10,9 +10,12 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kAskAgainUs = 200'000;
-constexpr uint64_t kPeerSilenceUs = 5'000'000;  // then it is given up
-constexpr uint32_t kCatchUpTriesMax = 8;        // the pause between them doubles
-constexpr uint32_t kFewPages = 8;               // those who wait for more are told that it goes on
+// A catch-up fails if the peer is unresponsive for this long.
+constexpr uint64_t kPeerSilenceUs = 5'000'000;
+// The maximum number of attempts. The delay between them doubles each time.
+constexpr uint32_t kCatchUpTriesMax = 8;
+// After this many pages, a catch-up reports progress so that waiting requests do not time out.
+constexpr uint32_t kFewPages = 8;
 
 }  // namespace
 
@@ -27,7 +30,8 @@ void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then
     run.key.assign(key);
     run.peer = peer;
     run.kind = kind;
-    core_.key_changes.watch(key.hash);  // so it stays in memory
+    // Watching the key keeps a huge collection from being evicted.
+    core_.key_changes.watch(key.hash);
     begin(run, now);
   }
 }
@@ -85,7 +89,8 @@ void CatchUps::begin(Run& run, Now now) {
   }
 }
 
-/// Nothing ends a run while it loads.
+/// The callback may keep a reference to `run`, because a catch-up is never ended while it is
+/// loading.
 void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now)) {
   run.phase = Run::Phase::kLoading;
   const KeyRef key = key_of(run);
@@ -100,7 +105,8 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, No
       });
 }
 
-/// A copy that is no large collection asks as an empty one does. The first page tells the type.
+/// Starts the comparison. If the local key is not a large collection, an empty hash is used until
+/// the peer's first page reveals the real type.
 void CatchUps::begin_walk(Run& run, HeldKey& held, Now now) {
   run.premises = premises_of(key_of(run));
   run.heard_us = now.mono_us;
@@ -138,7 +144,8 @@ void CatchUps::release_snapshot(const Run& run) {
   }
 }
 
-/// The two go by different documents or reap rounds, which does not last.
+/// Schedules a restart after a temporary problem, such as a different cluster configuration or reap
+/// round on the peer.
 void CatchUps::pause(Run& run, Now now) {
   if (++run.tries == kCatchUpTriesMax) {
     return end(run, /*ok=*/false, now);
@@ -198,7 +205,8 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
   if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
-    return load(run, now, &CatchUps::store);  // the peer has not done yet what was agreed
+    // Ignore the peer's state, which a reap round has already agreed to remove.
+    return load(run, now, &CatchUps::store);
   }
   if (reply.type == kTypeString) {
     run.record = Value::kept(reply.record);
@@ -221,7 +229,8 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   load(run, now, &CatchUps::store);
 }
 
-/// In one step: a copy that had some pages would lack elements that its context knows of.
+/// Stores all pages at once. After a partial store, the context would cover missing elements, which
+/// would then look deleted.
 void CatchUps::store(Run& run, HeldKey& held, Now now) {
   if (!may_take_in(run)) {
     return pause(run, now);
@@ -237,8 +246,8 @@ void CatchUps::store(Run& run, HeldKey& held, Now now) {
   }
 }
 
-/// What is still on its way to the engine may be refused, so even without news it is stored behind
-/// that.
+/// Stores the merged collection. If an earlier write of the key is still pending and could fail,
+/// the collection is stored even though nothing changed.
 StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
   const KeyRef key = key_of(run);
   const Durability durability = core_.config.durability;
@@ -270,7 +279,7 @@ StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
                                   : StoreStatus::kDone;
 }
 
-/// The peer has no large collection.
+/// Merges the full record from a peer on which the key is not a large collection.
 StoreStatus CatchUps::store_record(Run& run, HeldKey& held, Now now) {
   const KeyRef key = key_of(run);
   Replica::Incoming incoming;
@@ -341,12 +350,12 @@ void CatchUps::look_after(Run& run, Now now) {
   if (now.mono_us >= std::max(run.heard_us, moved_us) + kPeerSilenceUs) {
     end(run, /*ok=*/false, now);
   } else if (now.mono_us >= core_.patient_until_us(run.id)) {
-    ask(run, now);  // unless a large answer is on its way
+    ask(run, now);  // Resend the request, since no large reply is in transit.
   }
 }
 
 void CatchUps::tick(Now now) {
-  std::vector<uint64_t> ids;  // runs end and begin meanwhile
+  std::vector<uint64_t> ids;  // Copy the ids, because catch-ups may start and end during the loop.
   ids.reserve(by_id_.size());
   for (const auto& [id, run] : by_id_) {
     ids.push_back(id);

@@ -14,37 +14,41 @@
 
 namespace kindred {
 
-/// What a catch-up came to.
+/// The result of synchronising a large collection with a peer.
 struct CaughtUp {
-  bool ok = false;        // the copy has stored all that the other held at a moment since it asked
-  bool counts = false;    // the other copy was whole at that moment
-  bool has_news = false;  // this copy has changed by it
-  bool is_ahead = false;  // and holds something that the other did not
-  State head;             // the other's context and floor
-  uint64_t bytes = 0;     // both ways
+  /// True if the local replica has stored everything that the peer held at some time after the
+  /// request.
+  bool ok = false;
+  /// True if the peer was fully bootstrapped, so that it counts towards a quorum.
+  bool counts = false;
+  bool has_news = false;  // True if the peer had data that the local replica lacked.
+  bool is_ahead = false;  // True if the local replica has data that the peer lacked.
+  State head;  // The peer's context and floor for the key.
+  uint64_t bytes = 0;  // The number of bytes sent and received.
 };
 
-/// Brings two copies of a key together of which one at least is a large collection, at the cost of
-/// what differs (docs/design/large-collections.md). Those who ask for one key and peer meanwhile
-/// share the next one.
+/// Runs catch-ups, which synchronise a large collection between two replicas by transferring only
+/// the differences (docs/design/large-collections.md). Requests that arrive during a catch-up for
+/// the same key and peer share the next one.
 class CatchUps {
  public:
-  /// Called once, and never within the call that asks. May be empty.
+  /// The completion callback, which may be empty. It is called once, and always asynchronously.
   using Then = std::function<void(const CaughtUp& result, Now now)>;
 
   CatchUps(ShardCore& core, Replica& replica, KeyLoads& loads)
       : core_(core), replica_(replica), loads_(loads), counter_(core.config.id_seed) {}
 
-  /// Merges the peer's copy into this node's.
+  /// Merges the peer's state of the key into the local replica.
   void pull(const KeyRef& key, NodeId peer, Now now, Then then) {
     add(key, peer, Kind::kPull, now, std::move(then));
   }
-  /// Has the peer do that with this node's. Only `ok` is told.
+  /// Asks the peer to pull the key from this node. Only `ok` is meaningful in the result.
   void invite(const KeyRef& key, NodeId peer, Now now, Then then) {
     add(key, peer, Kind::kInvite, now, std::move(then));
   }
   enum class Await : uint8_t { kOwnCopy, kBothCopies };
-  /// The first, and then the second if the peer lacks something.
+  /// Runs pull(), followed by invite() if the peer lacks something. `await` selects whether the
+  /// callback waits for both.
   void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then);
 
   void on_reply(NodeId from, const DifferenceReply& reply, Now now);
@@ -54,8 +58,10 @@ class CatchUps {
 
  private:
   enum class Kind : uint8_t { kPull, kInvite };
-  using Name = std::tuple<std::string, NodeId, Kind>;  // key, peer
-  /// While these stay, the copy has lost nothing of what it held, and nothing of that has died.
+  /// Identifies a catch-up by key, peer and direction.
+  using Name = std::tuple<std::string, NodeId, Kind>;
+  /// The conditions under which a catch-up started. A change means that local data was lost, reaped
+  /// or flushed, and the catch-up must restart.
   struct Premises {
     ActorId actor = 0;
     Round round = 0;
@@ -64,13 +70,13 @@ class CatchUps {
   };
   struct Run {
     enum class Phase : uint8_t {
-      kPaused,  // begins anew at `due_us`
+      kPaused,  // The catch-up restarts at `due_us`.
       kLoading,
-      kAsking,  // asks again at `due_us`
+      kAsking,  // A request is outstanding, and is resent at `due_us`.
       kStoring,
-      kFailed,  // ends with the next tick
+      kFailed,  // The catch-up ends at the next tick.
     };
-    uint64_t id = 0;  // a new one each time it begins
+    uint64_t id = 0;  // The message id, which changes with each restart.
     Phase phase = Phase::kPaused;
     KeyHolder key;
     NodeId peer = 0;
@@ -81,11 +87,12 @@ class CatchUps {
     uint64_t heard_us = 0;
     Premises premises;
     std::optional<DifferenceWalk> walk;
-    Digest digest = 0;  // of the peer's snapshot
-    Value record;       // all that the peer holds, where that is no large collection
+    Digest digest = 0;  // The digest of the peer's snapshot.
+    Value record;  // The peer's full record, if the key is not a large collection on the peer.
     CaughtUp result;
     std::vector<Then> waiting;
-    std::vector<Then> next;  // came when it had begun
+    /// The callbacks that arrived after this catch-up started and wait for the next one.
+    std::vector<Then> next;
   };
 
   void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then);

@@ -17,7 +17,8 @@ void DifferenceAnswers::tell(NodeId to, const DifferenceFetch& message, FetchSta
   core_.ports.send(to, DifferenceReply{.id = message.id, .status = status, .page = message.page});
 }
 
-/// A copy that departs still hands out what it has.
+/// A replica that is being handed off still serves pages, so that the new replicas can fetch its
+/// data.
 FetchStatus DifferenceAnswers::check(NodeId from, const DifferenceFetch& message) const {
   if (!core_.has_cluster()) {
     return FetchStatus::kNotOwner;

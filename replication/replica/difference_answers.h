@@ -8,26 +8,28 @@
 
 namespace kindred {
 
-/// The other side of CatchUps: answers pages by a snapshot, and follows invitations.
+/// Serves the CatchUps of other nodes. It returns pages of differences from a snapshot of the
+/// collection, and pulls a key from a peer on request.
 class DifferenceAnswers {
  public:
   DifferenceAnswers(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups)
       : core_(core), replica_(replica), loads_(loads), catch_ups_(catch_ups) {}
 
   void on_fetch(NodeId from, const DifferenceFetch& message, Now now);
-  /// Drops the snapshots that nobody asks for any more.
+  /// Drops the snapshots that have not been used recently.
   void tick(Now now);
   bool active() const { return !served_.empty(); }
 
  private:
   using Asker = std::pair<NodeId, MessageId>;
   struct Served {
-    std::optional<Collection> snapshot;  // nothing: it waits for a load, or for its catch-up
-    DifferenceReply reply;               // what all pages say of the snapshot
+    /// The snapshot, or nullopt while the request waits for a load or a catch-up.
+    std::optional<Collection> snapshot;
+    DifferenceReply reply;  // The reply fields that are the same for every page.
     uint64_t asked_us = 0;
   };
 
-  /// kOk, or why this copy does not compare now.
+  /// Returns kOk if the local replica can serve the request, and otherwise the reason why not.
   FetchStatus check(NodeId from, const DifferenceFetch& message) const;
   void load(NodeId from, const DifferenceFetch& message, Now now);
   void answer_first(NodeId from, const DifferenceFetch& message, const HeldKey& held, Now now);

@@ -1,4 +1,4 @@
-// What other nodes read of a shard's copies and hints.
+// Serves other nodes' reads of a shard's replicas and hints.
 
 #include "replication/causal/bug_bank.h"
 #include "replication/replica/replica.h"
@@ -12,7 +12,8 @@ namespace kindred {
   if (!core_.has_cluster()) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
   }
-  // Only clients' reads wait. Repairs copy what is stored, and a leader has the entries itself.
+  // Only client reads wait for pending log entries. Repairs copy the stored state, and a leader
+  // already has the entries.
   if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
     if (const auto entries =
             core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
@@ -92,7 +93,7 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
   }
   if (state.siblings.size() >= core_.config.large_elements_min &&
       (!message.full_state || message.unless_large)) [[unlikely]] {
-    // It is kept, or each read would load all of it.
+    // Cache the collection, or every read would load all of it.
     if (const Collection* large = core_.keep_if_large(message.key, state); large != nullptr) {
       return answer_of_large(from, message, *large);
     }
@@ -185,7 +186,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   if (!core_.has_cluster() || message.partition >= core_.copies.size()) {
     refusal.status = FetchStatus::kNotOwner;
     if (core_.has_cluster()) {
-      core_.ports.document_wanted(from);  // it knows of more layers
+      core_.ports.document_wanted(from);  // The sender knows of partitions that this node does not.
       refusal.status = FetchStatus::kBehind;
     }
     return core_.ports.send(from, refusal);
@@ -195,7 +196,8 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
     refusal.status = fetch_status(agreed);
     return core_.ports.send(from, refusal);
   }
-  // The log brings a new replica all entries from its first page on.
+  // The first page of a bootstrap reports a log position. The new replica receives later entries
+  // through the log.
   const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kFill;
   const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
   LogPosition log;
@@ -222,8 +224,8 @@ void Replica::read_range(Task& task) {
   // A new replica receives prepared transactions with the log.
   const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
       TableId::kind_of(task.range.id) == IdKind::kFill);
-  // A replica that does not know the reap round yet applies nothing, and may wait for the
-  // requester.
+  // Do not wait if the reap round is unknown. This replica cannot apply entries then, and may
+  // itself be waiting for the requester.
   if (!entries || !core_.copies.at(partition).knows_round) {
     return core_.ports.read_range(task.range, task.id);
   }

@@ -23,16 +23,15 @@ FetchStatus Replica::fetch_status(Agreement agreed) {
 Replica::Replica(ShardCore& core)
     : core_(core), table_(core.config.shard_index, IdKind::kReplica, core.config.id_seed) {}
 
-/// An arriving copy has lost nothing: what it acknowledges, it holds.
+/// A new replica of a moving partition has never lost data, so its acknowledgements count.
 AckStatus Replica::held_status(uint16_t partition) const {
   const CopyState state = core_.copies.at(partition).state;
   return state == CopyState::kWhole || state == CopyState::kArriving ? AckStatus::kStored
                                                                      : AckStatus::kFilling;
 }
 
-/// Whether a request made under epoch `theirs` may be served: only where both go by one epoch do
-/// they agree on who the owners are. Asked when a request comes, and again where it waited
-/// meanwhile.
+/// Two nodes agree on a partition's replicas only if they are in the same epoch. The check is made
+/// when a request arrives and again after it has waited.
 Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch theirs) const {
   const Epoch mine = core_.epoch(partition);
   if (mine != theirs && !KINDRED_BUG(step_not_checked)) {
@@ -64,12 +63,13 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   ReplicateAck ack;
   ack.id = message.id;
   if (!core_.has_cluster()) {
-    // Where this node is about to join, the document is on its way.
+    // This node may be joining and about to receive the cluster configuration.
     ack.status = is_hint ? AckStatus::kNotOwner : AckStatus::kBehind;
     return acknowledge(from, ack);
   }
   if (is_hint && from != core_.self && core_.is_leaving() && !KINDRED_BUG(leaver_takes_hints)) {
-    ack.status = AckStatus::kNotOwner;  // it may have said that it holds nothing more
+    // A leaving node may already have reported that it holds no more data.
+    ack.status = AckStatus::kNotOwner;
     return acknowledge(from, ack);
   }
   if (!is_hint) {
@@ -80,14 +80,16 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
     }
     core_.copies.expect_change(message.key);
     core_.see_round(message.key.partition, message.rounds.committed);
-    // One that is being emptied, or does not know yet what it must not take in, is not there.
+    // A replica accepts no writes while it is being emptied or does not know the current reap
+    // round.
     const Copy& copy = core_.copies.at(message.key.partition);
     if (copy.empties_to != 0) {
       ack.status = AckStatus::kNotOwner;
       return acknowledge(from, ack);
     }
     if (!copy.knows_round) {
-      ack.status = AckStatus::kBehind;  // it will know as soon as an owner has answered
+      // The sender should retry, because this replica will soon learn the round from a peer.
+      ack.status = AckStatus::kBehind;
       return acknowledge(from, ack);
     }
   }
@@ -130,7 +132,8 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   core_.ports.load(message.key, task.id);
 }
 
-/// A state that may show what a round has reaped since is not taken in. The sender reads afresh.
+/// Refuses a state that may contain data removed by a later reap round, and returns true if it did.
+/// The sender then reloads the key and retries.
 bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
   if (message.rounds.clean >= core_.admitted(message.key) || KINDRED_BUG(old_round_merges)) {
     return false;
@@ -143,12 +146,13 @@ bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
   return true;
 }
 
-/// At least as safe as this node's own writes, which its next start goes by.
+/// Never store less durably than this node is configured to, because recovery after a restart
+/// relies on that setting.
 Durability Replica::durability_of(Durability asked) const {
   return std::max(asked, core_.config.durability);
 }
 
-/// Never said to be safer than the engine can do.
+/// Never report more durability than the storage engine can provide.
 Durability Replica::promised(Durability asked) const {
   return core_.config.engine_can_sync ? durability_of(asked) : core_.config.durability;
 }
@@ -180,13 +184,13 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
   state.round = 0;
   core_.clock.observe(now.cluster_ms, incoming->is_changed ? state.highest_stamp() : highest);
   if (key.hint_for == 0 && core_.is_reaped(key, state)) {
-    state.clear();  // the sender has not done yet what was agreed
+    state.clear();  // Ignore this state, which a reap round has already agreed to remove.
   }
   return AckStatus::kStored;
 }
 
-/// Reads the state that came; false where it was refused. What a flush made dead is not
-/// acknowledged, but the flush is told of, so that a register write is stamped again above it.
+/// Decodes a received state, or sends a refusal and returns false. The refusal of a flushed write
+/// reports the flush timestamp, so that the coordinator can repeat a SET above it.
 bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
   ReplicateAck ack;
   ack.id = message.id;
@@ -205,11 +209,12 @@ StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incomi
   const LiveMark before = live_mark(held);
   durability = durability_of(durability);
   if (includes(held, incoming.state)) {
-    // Nothing new, but the ack says that it is held as safely as was asked: stored again.
+    // Nothing is new, but store the state again to guarantee the requested durability.
     return core_.commit_state(key, before, held, durability, token, now);
   }
   if (includes(incoming.state, held)) {
-    // Equal states are equal bytes: what came is what is kept.
+    // The received state is the merge result, so its record can be stored without encoding it
+    // again.
     return incoming.is_changed
                ? core_.commit_state(key, before, incoming.state, durability, token, now)
                : core_.commit(key, before, live_mark(incoming.state), record, durability, token,
@@ -248,7 +253,7 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
     ack.id = 0;
   }
   if (message.id == 0 && includes(held, incoming.state)) {
-    return;  // nobody waits, and nothing is new
+    return;  // The state has nothing new, and the sender wants no acknowledgement.
   }
   if (core_.news.wants_late && !includes(held, incoming.state)) [[unlikely]] {
     core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
@@ -289,8 +294,8 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
             ack);
 }
 
-/// A hint is merged with the one that is there for the same target. `held` is as it lies in the
-/// engine, which is how it was counted.
+/// Merges a received hint with the existing hint for the same target. `held` must still include
+/// flushed versions, because the hint accounting includes them.
 [[gnu::noinline]] void Replica::apply_hint(NodeId from, const Replicate& message, const State& held,
                                            Now now) {
   Incoming incoming;
@@ -329,7 +334,7 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   end_store(task, status, ack);
 }
 
-/// Acknowledges what is stored, now or when storing ends.
+/// Sends the acknowledgement now, or saves it until a pending store completes.
 void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack) {
   if (status == StoreStatus::kPending) {
     task.ack = ack;
@@ -344,7 +349,7 @@ void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack)
   acknowledge(from, told);
 }
 
-/// What was written under the key's actor may be lost.
+/// Retires the actor of the key's replica or hint, because a write may have been lost.
 void Replica::end_actor(const KeyRef& key) {
   if (key.hint_for != 0) {
     core_.hints.end_actor(key);
@@ -404,7 +409,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
     }
   } else if (status == LoadStatus::kLoaded && agreed == Agreement::kSame) {
     if (refuse_unclean(task->from, task->replicate)) {
-      // Rounds went on while it waited.
+      // A reap round completed during the load, and the refusal has been sent.
     } else if (is_hint) {
       apply_hint(task->from, task->replicate, held, now);
     } else {
@@ -442,7 +447,8 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.status = !ok ? FetchStatus::kFailed : whole ? FetchStatus::kOk : FetchStatus::kFilling;
   if (core_.rounds(task->range.partition).committed != task->rounds.committed &&
       !KINDRED_BUG(page_read_behind_a_commit)) {
-    reply.status = FetchStatus::kFailed;  // it may not show what that reaped
+    // A reap round completed during the read, so the page no longer matches its round numbers.
+    reply.status = FetchStatus::kFailed;
     reply.done = false;
     entries = {};
   }
@@ -460,7 +466,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     for (const RangeEntry& entry : entries) {
       State state;
       if (!core_.ports.decode(entry.key, entry.record, &state)) {
-        continue;  // read_range reports damaged records by quarantining them
+        continue;  // Shard::range_read() quarantines corrupt records.
       }
       strip_for_scan(entry, &state);
       records.emplace_back(core_.ports.encode(entry.key, state));

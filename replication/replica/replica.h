@@ -10,7 +10,8 @@
 
 namespace kindred {
 
-/// Serves what coordinators on other nodes (and this one's read repair) ask of this node's copies.
+/// Serves reads and writes of the local replicas and hints, on behalf of remote coordinators and
+/// local read repair.
 class Replica {
  public:
   explicit Replica(ShardCore& core);
@@ -18,53 +19,56 @@ class Replica {
   void on_replicate(NodeId from, const Replicate& message, Now now);
   void on_fetch(NodeId from, const Fetch& message, Now now);
   void on_fetch_range(NodeId from, const FetchRange& message, Now now);
-  /// Keys may be of other partitions than before: those of what waits for the engine are, too.
+  /// Recomputes the partitions of the tasks that are waiting for storage, after partitions were
+  /// split.
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
-  /// In its place, where the key is a large collection in memory by now.
+  /// Called instead of on_loaded() if the key is now a large collection in memory.
   void on_large_loaded(uint64_t id, Now now);
   void on_hints_read(uint64_t id, LoadStatus status, const State& state);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
 
-  // The rules by which copies take part.
+  // The following checks and merge functions are shared with other components of the shard.
 
   enum class Agreement : uint8_t { kSame, kStale, kBehind, kNotHeld };
-  /// Whether a request made under epoch `theirs` may be served.
+  /// Checks whether the local replica may serve a request that was sent in the epoch `theirs`.
   Agreement agreement(NodeId from, uint16_t partition, Epoch theirs) const;
   static AckStatus ack_status(Agreement agreed);
   static FetchStatus fetch_status(Agreement agreed);
-  /// What it says of a write that it holds.
+  /// Returns the status with which the local replica acknowledges a stored write.
   AckStatus held_status(uint16_t partition) const;
-  /// How safely a write is held for which `asked` was wanted.
+  /// Returns the durability that this node actually provides for a write that requested `asked`.
   Durability promised(Durability asked) const;
-  /// A state that came, without what is dead.
+  /// A received state from which flushed versions have been removed.
   struct Incoming {
     State state;
-    bool is_changed = false;  // its record is not as it came
-    bool is_flushed = false;  // it was dead: refused
+    bool is_changed = false;  // True if `state` no longer matches the received record.
+    bool is_flushed = false;  // True if the state was refused because all of it had been flushed.
   };
-  /// kStored, or why it can't be taken in.
+  /// Decodes and filters a received record. Returns kStored if it may be merged, or else the reason
+  /// for refusing it.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
-  /// Above all that the last flush made dead.
+  /// Returns a dot that is at least as high as every version removed by the last flush.
   Dot flush_dot() const;
-  /// Stores what the copy makes of what it holds and what came. `record`: of `incoming`, as it
-  /// came.
+  /// Merges a received state with the local state `held` and stores the result. `record` is the
+  /// encoding in which `incoming` arrived.
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
-  /// The same where the copy may hold a large collection: of that only what changes is stored.
+  /// This overload also handles a large local collection, for which it stores only the changes.
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
 
  private:
-  /// Tasks that may wait for the engine; beyond, peers are told that this node is overloaded.
+  /// The maximum number of tasks waiting for storage. Further requests are answered with
+  /// kOverloaded.
   static constexpr size_t kTasksMax = 100'000;
 
-  /// What waits for the engine.
+  /// A peer's request that is waiting for the storage engine.
   struct Task {
     enum class Kind : uint8_t { kReplicate, kStoring, kFetch, kRange };
     uint64_t id = 0;
@@ -75,8 +79,8 @@ class Replica {
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
-    Rounds rounds;    // kRange: when it was asked for
-    LogPosition log;  // kRange: FetchRangeReply::log
+    Rounds rounds;  // For a range read, the reap rounds at the time of the request.
+    LogPosition log;  // For a range read, the position to return in FetchRangeReply::log.
     ReplicateAck ack;
 
     void reset() {}
@@ -104,7 +108,8 @@ class Replica {
   void answer_of_large(NodeId from, const Fetch& message, const Collection& large);
   void answer_with_state(NodeId from, const Fetch& message, const State& state);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
-  /// Null where too many are under way already: the asker has been told then.
+  /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded
+  /// and returns null.
   Task* begin_fetch(NodeId from, const Fetch& message);
   void fail_fetch(NodeId from, MessageId id, FetchStatus status);
 

@@ -24,7 +24,7 @@ FetchStatus TreeAnswers::status_for(NodeId from, uint16_t partition, Epoch epoch
     return FetchStatus::kNotOwner;
   }
   if (partition >= core_.copies.size()) {
-    core_.ports.document_wanted(from);  // it knows of more layers
+    core_.ports.document_wanted(from);  // The sender knows of partitions that this node does not.
     return FetchStatus::kBehind;
   }
   if (const Epoch mine = core_.epoch(partition); epoch != mine) {
@@ -49,7 +49,8 @@ void TreeAnswers::on_tree_fetch(NodeId from, const TreeFetch& message) {
     reply.leaf_level = tree.level();
     reply.keys = tree.keys();
     if (message.level > tree.level()) {
-      reply.status = FetchStatus::kFailed;  // it was deeper when the asker last heard of it
+      // The tree has shrunk since the requester learned its depth.
+      reply.status = FetchStatus::kFailed;
     } else {
       for (const uint32_t node : message.nodes) {
         hashes_.push_back(tree.node(message.level, node));

@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-/// What a copy tells of itself to a node that compares its own with it: nodes of its tree, and the
-/// digests of keys. Only whole copies answer, under the asker's epoch and flush.
+/// Answers anti-entropy requests for Merkle tree nodes and key digests. A replica answers only if
+/// it is fully bootstrapped and has the same epoch and last flush as the requester.
 class TreeAnswers {
  public:
   explicit TreeAnswers(ShardCore& core);

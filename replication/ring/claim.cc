@@ -18,8 +18,8 @@ namespace {
 
 using ring_detail::MinCostFlow;
 
-// A unit away from the ideal share costs more than all the moves that a cycle of the residual
-// graph can change: one a copy (2^14 partitions times 2^6 replicas).
+// The cost of deviating from the ideal share by one replica. It exceeds the cost of moving every
+// replica (2^14 partitions times 2^6 replicas), so balance always takes priority.
 constexpr std::int32_t kUnevenness = 1 << 21;
 
 class BalancedPlan {
@@ -48,12 +48,12 @@ class BalancedPlan {
 
   const Ring* previous_;
   const PlacementParams params_;
-  std::vector<ClaimMember> members_;       // by id
-  std::vector<std::uint32_t> zone_of_;     // member -> zone
-  std::vector<std::uint32_t> zone_sizes_;  // zone -> members
+  std::vector<ClaimMember> members_;  // Sorted by id.
+  std::vector<std::uint32_t> zone_of_;  // The zone index of each member.
+  std::vector<std::uint32_t> zone_sizes_;  // The number of members in each zone.
   std::uint32_t copies_ = 0;
-  std::vector<std::vector<std::uint32_t>> held_;  // partition -> members, in no order
-  std::vector<std::uint32_t> first_;              // partition -> member
+  std::vector<std::vector<std::uint32_t>> held_;  // Each partition's replicas, unordered.
+  std::vector<std::uint32_t> first_;  // The first member of each partition's preference list.
 };
 
 // The flow graph's fixed vertices; zone vertices follow as they are needed.
@@ -71,7 +71,7 @@ BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> me
           "a ring has 1..16384 partitions");
   require(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
   require(previous == nullptr || previous->partition_count() == params.partition_count,
-          "the partition count is fixed at founding");
+          "the partition count never changes");
   std::copy_if(members.begin(), members.end(), std::back_inserter(members_),
                [](const ClaimMember& member) { return member.weight > 0; });
   std::sort(members_.begin(), members_.end(),
@@ -113,9 +113,10 @@ Ring BalancedPlan::make() {
   return *std::move(ring);
 }
 
-// Flow: source -> partition -> its zones -> node -> sink, a unit a copy. The uniform fractional
-// flow (each node's ideal share spread over all partitions) meets all bounds, so a whole one does.
-// Lower bounds are free first units beside dear further ones: the cheapest flow uses all free ones.
+// Assigns replicas by a min-cost flow along source -> partition -> zone -> node -> sink, with one
+// unit per replica. Spreading each node's ideal share over all partitions is a feasible fractional
+// flow, so an integer flow exists. Lower bounds are modelled as free arcs in parallel with
+// expensive ones, because the cheapest flow saturates the free arcs.
 void BalancedPlan::choose_holders() {
   const std::uint32_t partitions = params_.partition_count;
   const auto first_node = partition_vertex(partitions);
@@ -134,7 +135,7 @@ void BalancedPlan::choose_holders() {
     add_partition_arcs(graph, p, candidates[p]);
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  require(placed == std::int64_t{partitions} * copies_, "every copy has a node");
+  require(placed == std::int64_t{partitions} * copies_, "every replica has a node");
   held_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {
@@ -145,8 +146,8 @@ void BalancedPlan::choose_holders() {
   }
 }
 
-// Arcs are added in an order of each partition's own, so that ties fall differently everywhere: a
-// node then shares partitions with many others, which share its load when it fails.
+// Each partition adds its arcs in a different pseudo-random order, so ties break differently. A
+// node then shares partitions with many others, which spreads its load if it fails.
 void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
                                       std::vector<Candidate>& candidates) const {
   const auto zone_count = static_cast<std::uint32_t>(zone_sizes_.size());
@@ -160,7 +161,7 @@ void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partiti
   for (const auto& [unused, m] : order) {
     const std::uint32_t zone = zone_of_[m];
     MinCostFlow::Vertex from = partition_vertex(partition);
-    // One zone, or one node in it: the arc to the node is bound enough.
+    // No zone vertex is needed if there is only one zone, or the zone has only one node.
     if (zone_count > 1 && zone_sizes_[zone] > 1) {
       if (zone_vertices[zone] < 0) {
         zone_vertices[zone] = graph.add_vertex();
@@ -177,8 +178,9 @@ void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partiti
   }
 }
 
-// A second flow over the chosen holders, a unit a partition. The ideal is always within the holders
-// but for rounding, so a node's distance from it is priced, convexly, instead of bounded.
+// Chooses the first node of each preference list by a second flow, with one unit per partition.
+// Rounding can make the ideal shares infeasible, so deviations have a convex cost instead of a hard
+// bound.
 void BalancedPlan::choose_first_places() {
   const std::uint32_t partitions = params_.partition_count;
   const auto first_node = partition_vertex(partitions);
@@ -206,7 +208,7 @@ void BalancedPlan::choose_first_places() {
     }
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  require(placed == std::int64_t{partitions}, "every partition has a first place");
+  require(placed == std::int64_t{partitions}, "every preference list has a first node");
   first_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {
@@ -217,8 +219,8 @@ void BalancedPlan::choose_first_places() {
   }
 }
 
-// First place, then those who stay in their old order, then the new ones; each next place goes to
-// a zone that has the fewest places so far.
+// Orders a partition's replicas: the chosen first node, the remaining old replicas in their
+// previous order, and then the new ones. Each position prefers the zone used least so far.
 std::vector<std::uint32_t> BalancedPlan::preference_list(PartitionIndex partition) const {
   const auto before = previous_owners(partition);
   const auto standing = [&](std::uint32_t m) {

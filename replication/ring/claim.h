@@ -9,8 +9,8 @@
 namespace kindred {
 
 struct PlacementParams {
-  std::uint32_t partition_count = 256;  ///< Q, 1..kSlotCount
-  std::uint32_t replicas = 3;           ///< N, 1..kReplicasMax
+  std::uint32_t partition_count = 256;  // Q, from 1 to kSlotCount.
+  std::uint32_t replicas = 3;  // N, from 1 to kReplicasMax.
 };
 
 inline constexpr std::uint32_t kReplicasMax = 64;
@@ -21,20 +21,21 @@ class Placement {
  public:
   virtual ~Placement() = default;
 
-  /// The name that RING STATUS shows and the cluster document keeps.
+  /// Returns the name of the strategy, as shown by RING STATUS.
   virtual std::string_view name() const = 0;
 
-  /// The ring for `members` (ids unique), close to `previous`, which may be null or name nodes that
-  /// are gone, and otherwise has the same partition count. Lists are shorter than N while fewer
-  /// members than N have a weight, and empty when none has.
+  /// Computes a ring for `members`, whose ids must be unique, that stays close to `previous`.
+  /// `previous` may be null or list former members, but must have the same partition count.
+  /// Preference lists are shorter than N if fewer than N members have a nonzero weight.
   virtual Ring place(const Ring* previous, std::span<const ClaimMember> members,
                      PlacementParams params) const = 0;
 };
 
-/// Equal partitions dealt out evenly (strategy 3 of the Dynamo paper, section 6.2): each list has
-/// distinct nodes in as many zones as exist; each node's copies are its ideal share by weight
-/// rounded up or down; no ring within that moves fewer copies; first places follow weight as
-/// closely as those copies allow. docs/design/claim.md says how and why.
+/// Distributes equal-sized partitions evenly (Dynamo paper, section 6.2, strategy 3).
+///
+/// Each preference list has distinct nodes in as many zones as possible, and each node gets its
+/// weighted share of replicas, rounded up or down. Within those constraints, the fewest replicas
+/// move. First positions in the lists are also balanced by weight. See docs/design/claim.md.
 class BalancedClaim final : public Placement {
  public:
   std::string_view name() const override { return "balanced"; }

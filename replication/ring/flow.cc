@@ -44,8 +44,8 @@ std::int64_t MinCostFlow::run(Vertex source, Vertex sink) {
   return total;
 }
 
-// Dijkstra on reduced costs, cut off at the sink's distance: farther vertices keep their order
-// relative to it by rising as much as the sink does.
+// Updates the potentials by Dijkstra's algorithm on reduced costs. The search stops at the sink,
+// and more distant vertices use the sink's distance. Returns false if the sink is unreachable.
 bool MinCostFlow::lengthen_potentials(Vertex source, Vertex sink) {
   distance_.assign(first_.size(), kUnreached);
   distance_[source] = 0;
@@ -102,7 +102,7 @@ bool MinCostFlow::find_levels(Vertex source, Vertex sink) {
   return false;
 }
 
-// Walks with an explicit stack: a path may be as long as the graph has vertices.
+// The search uses an explicit stack, because a path can include every vertex of the graph.
 std::int64_t MinCostFlow::blocking_flow(Vertex source, Vertex sink) {
   current_ = first_;
   path_.clear();
@@ -133,7 +133,7 @@ std::int64_t MinCostFlow::blocking_flow(Vertex source, Vertex sink) {
   }
 }
 
-// Fills the path and cuts it back to before its first arc that is now full.
+// Pushes as much flow as possible along the path, and truncates it before the first saturated arc.
 std::int32_t MinCostFlow::push_along_path() {
   std::int32_t amount = std::numeric_limits<std::int32_t>::max();
   for (const Arc arc : path_) {

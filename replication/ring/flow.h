@@ -5,9 +5,9 @@
 
 namespace kindred::ring_detail {
 
-/// Maximum flow of least cost on a graph with whole capacities and costs >= 0, by the primal-dual
-/// method: all augmenting paths of one length at once, lengths rising. The result depends only on
-/// the order in which arcs were added. Single use: add the arcs, run once, read the flows.
+/// Computes a minimum-cost maximum flow by the primal-dual method, for non-negative integer
+/// capacities and costs. The result is deterministic for a given order of arcs. To use it, add the
+/// arcs, call run() once and read the flows.
 class MinCostFlow {
  public:
   using Vertex = std::int32_t;
@@ -28,7 +28,7 @@ class MinCostFlow {
   // Halves 2k and 2k+1 are an arc and its reverse.
   struct HalfArc {
     Vertex to;
-    Arc next;  // the next half that leaves the same vertex, or -1
+    Arc next;  // The next half-arc that leaves the same vertex, or -1.
     std::int32_t residual;
     std::int32_t cost;
   };

@@ -5,8 +5,8 @@
 
 namespace kindred {
 
-/// Ends the process when an invariant is broken. On in every build: to go on would put acknowledged
-/// data where nobody looks for it, or give a client another question's answer.
+/// Aborts the process if an invariant is violated. It is enabled in every build, because continuing
+/// could lose acknowledged data or send a client the wrong reply.
 inline void require(bool holds, const char* invariant) {
   if (!holds) [[unlikely]] {
     std::fprintf(stderr, "invariant broken: %s\n", invariant);

@@ -4,8 +4,8 @@
 
 namespace kindred::ring_detail {
 
-/// Bijective 64-bit finaliser (murmur3's constants): the same on every machine, so that rings and
-/// their hashes are too. Not for hostile input.
+/// The bijective 64-bit finalizer of MurmurHash3. It gives the same result on every machine, which
+/// keeps rings deterministic. It is not safe against adversarial input.
 constexpr std::uint64_t mix(std::uint64_t value) {
   value ^= value >> 33;
   value *= 0xff51afd7ed558ccdULL;

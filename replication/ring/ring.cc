@@ -10,7 +10,7 @@
 namespace kindred {
 namespace {
 
-/// The list's nodes without the zeros at its end; nullopt where a zero is followed by a node.
+/// Returns the list's length without trailing zeros, or nullopt if a node follows a zero.
 std::optional<std::uint8_t> length_of(std::span<const NodeId> list) {
   const auto end = std::find(list.begin(), list.end(), NodeId{0});
   if (std::any_of(end, list.end(), [](NodeId node) { return node != 0; })) {

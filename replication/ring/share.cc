@@ -10,8 +10,8 @@
 namespace kindred {
 namespace {
 
-// Numerators stay under 2^21 (partitions times copies) and denominators under 2^40 (members times
-// weight), so that cross products fit 64 bits.
+// The number of replicas per unit of weight, as a fraction. Numerators stay below 2^21 and
+// denominators below 2^40, so cross products fit in 64 bits.
 struct Level {
   std::uint64_t numerator;
   std::uint64_t denominator;
@@ -21,8 +21,8 @@ bool operator<(const Level& a, const Level& b) {
   return a.numerator * b.denominator < b.numerator * a.denominator;
 }
 
-// Copies of each node = level * weight, at most one a partition: water poured into vessels as wide
-// as the weights and all filled to one level.
+// One zone in the water-filling algorithm. Each node gets level * weight replicas, capped at one
+// per partition, and the level rises until all replicas are assigned.
 class Zone {
  public:
   void add(std::uint32_t weight) { weights_.push_back(weight); }
@@ -48,8 +48,8 @@ class Zone {
     }
   }
 
-  // Adds what the zone holds at and just above `level`: `fixed` copies that don't depend on the
-  // level and `rising` copies for each unit of it.
+  // Adds the zone's replica count just above `level` as a linear function of the level, with
+  // constant term `fixed` and slope `rising`.
   void add_load(Level level, std::uint64_t& fixed, std::uint64_t& rising) const {
     if (level < lowest_) {
       fixed += least_;
@@ -110,7 +110,7 @@ Level common_level(const Zones& zones, std::uint64_t total) {
     return fixed <= total && rising * level.numerator <= (total - fixed) * level.denominator;
   };
   const auto above = std::partition_point(breakpoints.begin(), breakpoints.end(), load_fits);
-  require(above != breakpoints.begin(), "the least loads of all zones fit the copies");
+  require(above != breakpoints.begin(), "there are enough replicas for each zone's minimum");
   const Level below = *(above - 1);
   require(load_fits(below), "load grows with the level");
   return rising == 0 ? below : Level{total - fixed, rising};
@@ -127,10 +127,10 @@ ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::u
 
 std::vector<ShareRange> copy_shares(std::span<const ClaimMember> members,
                                     std::uint32_t partition_count, std::uint32_t copies) {
-  require(copies <= members.size(), "no node holds two copies");
+  require(copies <= members.size(), "there are at least as many members as replicas");
   Zones zones;
   for (const ClaimMember& member : members) {
-    require(member.weight >= 1 && member.weight <= kWeightMax, "a claiming weight is in range");
+    require(member.weight >= 1 && member.weight <= kWeightMax, "the member's weight is in range");
     zones[member.zone].add(member.weight);
   }
   for (auto& [name, zone] : zones) {

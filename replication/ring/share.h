@@ -8,30 +8,30 @@
 
 namespace kindred {
 
-/// A member's ideal number of partitions, rounded down and up. Equal where it is whole.
+/// A member's ideal number of partitions, rounded down and rounded up.
 struct ShareRange {
   std::uint32_t low = 0;
   std::uint32_t high = 0;
 };
 
-/// How many of a zone's nodes may hold one partition, the same for each partition.
+/// The minimum and maximum number of replicas of a partition that one zone may hold.
 struct ZoneBounds {
   std::uint32_t least = 0;
   std::uint32_t most = 0;
 };
 
-/// Bounds that give each partition as many distinct zones as `zone_count` allows: one copy a zone
-/// at most while there are zones enough, else every zone at least one copy.
+/// Returns bounds that spread a partition over as many zones as possible: at most one replica per
+/// zone if there are enough zones, and otherwise at least one.
 ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::uint32_t copies);
 
-/// The ideal number of copies for each member, in the order of `members`: proportional to weight,
-/// as far as one copy a node and zone_bounds() allow, what they deny to one going to the others by
-/// weight. Exact (no floating point). Every weight is 1..kWeightMax, `copies` <= members.
+/// Returns each member's ideal number of replicas, in the order of `members`. Shares are
+/// proportional to weight, subject to zone_bounds() and to one replica per node and partition; any
+/// excess is redistributed by weight. The arithmetic is exact. Weights must be from 1 to
+/// kWeightMax, and `copies` must not exceed the number of members.
 std::vector<ShareRange> copy_shares(std::span<const ClaimMember> members,
                                     std::uint32_t partition_count, std::uint32_t copies);
 
-/// The ideal number of first places for each member: proportional to weight, which the ideal
-/// copies always allow.
+/// Returns how many preference lists should start with each member, in proportion to its weight.
 std::vector<ShareRange> first_place_shares(std::span<const ClaimMember> members,
                                            std::uint32_t partition_count);
 

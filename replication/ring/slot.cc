@@ -16,9 +16,9 @@ constexpr std::uint16_t swap_bytes(std::uint16_t value) {
   return static_cast<std::uint16_t>(value << 8 | value >> 8);
 }
 
-// tables[k][b]: what byte b adds to the CRC when k more bytes follow it in the word. Entries and
-// the running CRC are kept byte-swapped, so that the CRC meets the next word's first two bytes by
-// one xor into the low half of a little-endian load.
+// tables[k][b] is the contribution of byte b to the CRC when k more bytes follow it in the word.
+// The entries and the running CRC are byte-swapped, so a single XOR combines the CRC with the first
+// two bytes of a little-endian word.
 using Tables = std::array<std::array<std::uint16_t, 256>, 8>;
 
 constexpr Tables make_tables() {
@@ -60,8 +60,8 @@ Word load_little_endian(const char* from) {
   return word;
 }
 
-// The first `count` (1..7) bytes of `text`, put behind zero bytes. The CRC starts at zero, which
-// zero bytes leave unchanged, so the odd bytes go first and no tail is left.
+// Loads the first `count` (1 to 7) bytes of `text` as a word with leading zero bytes. Leading zeros
+// do not change this CRC, so handling the remainder first leaves only full words.
 std::uint64_t load_head(std::string_view text, std::size_t count) {
   const char* bytes = text.data();
   const unsigned shift = static_cast<unsigned>(8 * (8 - count));
@@ -87,14 +87,13 @@ inline std::uint32_t fold_word(std::uint32_t swapped_crc, std::uint64_t word) {
   return part(0) ^ part(1) ^ part(2) ^ part(3) ^ part(4) ^ part(5) ^ part(6) ^ part(7);
 }
 
-// Non-zero in some byte's top bit exactly when `word` holds a '{' (no borrow can invent the first
-// one; a later false one does no harm).
+// Returns a nonzero value if and only if some byte of `word` is '{'.
 inline std::uint64_t brace_bits(std::uint64_t word) {
   const std::uint64_t zero_where_brace = word ^ kBraceInEachByte;
   return (zero_where_brace - 0x0101010101010101ULL) & ~zero_where_brace & 0x8080808080808080ULL;
 }
 
-// A chunked CRC of `text`; adds to `braces` what brace_bits() saw.
+// Computes the CRC eight bytes at a time. `braces` becomes nonzero if the text contains '{'.
 [[gnu::always_inline]] inline std::uint16_t crc16(std::string_view text, std::uint64_t& braces) {
   std::uint32_t crc = 0;
   const char* at = text.data();
@@ -125,7 +124,7 @@ constexpr std::uint64_t power_modulo(unsigned exponent) {
   return rest;
 }
 
-// x^80 divided by the polynomial, less the leading x^64.
+// Returns x^80 divided by the CRC polynomial, without the leading x^64 term.
 constexpr std::uint64_t inverse() {
   std::uint32_t rest = 1;
   std::uint64_t quotient = 0;
@@ -140,8 +139,8 @@ constexpr std::uint64_t inverse() {
 
 using WordPair = long long __attribute__((vector_size(16)));
 
-// By the compilers' built-in: this folder includes the standard library and Boost alone, so not
-// <immintrin.h>.
+// Uses the compiler builtin instead of <immintrin.h>, because replication/ may include only the
+// standard library and Boost.
 [[gnu::target("pclmul"), gnu::always_inline]] inline WordPair multiply(std::uint64_t a,
                                                                        std::uint64_t b) {
   return __builtin_ia32_pclmulqdq128(WordPair{static_cast<long long>(a), 0},
@@ -155,10 +154,9 @@ inline std::uint64_t high(WordPair pair) {
   return static_cast<std::uint64_t>(pair[1]);
 }
 
-// crc16() by carry-less multiplication: two thirds of the instructions, and half the time on long
-// keys. The words so far, taken as one polynomial, are kept modulo the CRC's as 64 bits: moving
-// them up by a word multiplies by x^64, and the end multiplies by x^16 and divides (Barrett's
-// method).
+// Computes crc16() by carry-less multiplication, which halves the time for long keys. The input so
+// far is kept as a 64-bit residue modulo the CRC polynomial. Each further word multiplies it by
+// x^64, and a final Barrett reduction yields the CRC.
 [[gnu::target("pclmul"), gnu::always_inline]] inline std::uint16_t carryless_crc16(
     std::string_view text, std::uint64_t& braces) {
   if (text.empty()) {
@@ -203,7 +201,7 @@ std::string_view hash_tag(std::string_view key) {
   return key.substr(open + 1, close - open - 1);
 }
 
-// Apart from key_slot(), so that keys without a brace pay for no registers saved on its behalf.
+// This is not inlined, so that keys without a hash tag avoid the cost of saving registers.
 [[gnu::noinline]] SlotIndex slot_of_braced(std::string_view key) {
   std::uint64_t unused = 0;
   return static_cast<SlotIndex>(crc16(hash_tag(key), unused) % kSlotCount);

@@ -17,14 +17,14 @@ struct SlotRange {
   bool operator==(const SlotRange&) const = default;
 };
 
-/// The slot of a key as Redis Cluster defines it: CRC16 (XMODEM) modulo 16384 of the hash tag, the
-/// bytes between the first '{' and the first '}' after it, or of the whole key where there is no
-/// such pair or nothing within it. Any thread.
-/// Source: Redis cluster specification, "Key distribution model" and "Hash tags".
+/// Returns a key's Redis Cluster slot: the CRC16 (XMODEM) of its hash tag, modulo 16384. The hash
+/// tag is the text between the first '{' and the next '}'; if that is missing or empty, the entire
+/// key is hashed. Thread-safe. Source: Redis cluster specification, "Key distribution model" and
+/// "Hash tags".
 SlotIndex key_slot(std::string_view key);
 
 namespace ring_detail {
-/// key_slot() as processors without carry-less multiplication compute it; apart only for tests.
+/// The fallback of key_slot() for CPUs without carry-less multiplication. Exposed for tests.
 SlotIndex slot_by_tables(std::string_view key);
 }  // namespace ring_detail
 

@@ -27,7 +27,7 @@ Stretch stretch_of(PartitionIndex partition, std::uint32_t partition_count) {
           slots.last * kPositionsPerSlot + (kPositionsPerSlot - 1)};
 }
 
-// The ring in which each partition has the preference list of the keys at one point of it.
+// Builds a ring that gives each partition the preference list at the position `point_of` picks.
 template <typename Point>
 Ring place_by_tokens(std::span<const ClaimMember> members, std::uint32_t tokens_per_weight,
                      PlacementParams params, Point point_of) {
@@ -79,7 +79,7 @@ TokenRing::TokenRing(std::span<const ClaimMember> members, std::uint32_t tokens_
 }
 
 std::size_t TokenRing::token_after(std::uint64_t position) const {
-  require(!tokens_.empty(), "a ring without tokens places nothing");
+  require(!tokens_.empty(), "the ring has at least one token");
   const auto found = std::lower_bound(
       tokens_.begin(), tokens_.end(), position,
       [](const Token& token, std::uint64_t wanted) { return token.position < wanted; });

@@ -11,42 +11,41 @@
 
 namespace kindred {
 
-/// The nodes' tokens: positions on a ring of 2^64 points, on which slot s of the 16384 begins at
-/// s * 2^50. They are hashes of node id and token number, so every machine draws the same ones, and
-/// a member's tokens stay when others come and go. A value that never changes once made.
+/// An immutable consistent-hashing ring of 2^64 positions, in which slot s begins at s * 2^50. Each
+/// token is a hash of a node id and a token number, so tokens are deterministic and do not move
+/// when other members join or leave.
 class TokenRing {
  public:
-  /// Each member draws `tokens_per_weight` (>= 1) times its weight; that product over all members
-  /// is what the ring keeps in memory.
+  /// Gives each member `tokens_per_weight` (at least 1) tokens per unit of weight. Memory use is
+  /// proportional to the total number of tokens.
   TokenRing(std::span<const ClaimMember> members, std::uint32_t tokens_per_weight);
 
   std::size_t token_count() const { return tokens_.size(); }
-  /// How many distinct nodes have tokens: no preference list is longer.
+  /// Returns the number of distinct nodes that have tokens.
   std::uint32_t node_count() const { return static_cast<std::uint32_t>(nodes_.size()); }
-  /// Rises with `token` < token_count().
+  /// Returns a token's position. Tokens are indexed in ascending order of position.
   std::uint64_t position(std::size_t token) const { return tokens_[token].position; }
-  /// The first token at or after `position`, around the ring. There is at least one.
+  /// Returns the first token at or after `position`, wrapping around. The ring must not be empty.
   std::size_t token_after(std::uint64_t position) const;
-  /// The first `replicas` distinct nodes clockwise from `token`, a node of a zone not met yet
-  /// before further nodes of one that was (Dynamo paper, section 4.3). Fewer where fewer exist.
+  /// Returns up to `replicas` distinct nodes clockwise from `token`, preferring nodes in zones that
+  /// are not used yet (Dynamo paper, section 4.3).
   std::vector<NodeId> preference_list(std::size_t token, std::uint32_t replicas) const;
 
  private:
   struct Token {
     std::uint64_t position;
-    std::uint32_t node;  // index into nodes_
+    std::uint32_t node;  // An index into `nodes_`.
   };
 
-  std::vector<NodeId> nodes_;           // rising
-  std::vector<std::uint32_t> zone_of_;  // beside nodes_
+  std::vector<NodeId> nodes_;  // Sorted by id.
+  std::vector<std::uint32_t> zone_of_;  // Parallel to `nodes_`.
   std::uint32_t zone_count_ = 0;
-  std::vector<Token> tokens_;  // by position
+  std::vector<Token> tokens_;  // Sorted by position.
 };
 
-/// Strategy 1 of the Dynamo paper, section 6.2: random tokens, and a token's node holds first what
-/// lies between its predecessor and it. A ring has equal partitions, so the ends of these ranges
-/// are rounded to the nearest partition's; with kSlotCount partitions that is the finest that a
-/// key's slot tells apart. `previous` plays no part: tokens stay where they are.
+/// Placement by random tokens, in which each token's node is first for the range since the
+/// preceding token (Dynamo paper, section 6.2, strategy 1). Ranges are rounded to partition
+/// boundaries, so kSlotCount partitions give the closest approximation. `previous` is ignored.
 class TokenRanges final : public Placement {
  public:
   explicit TokenRanges(std::uint32_t tokens_per_weight) : tokens_per_weight_(tokens_per_weight) {}
@@ -58,8 +57,8 @@ class TokenRanges final : public Placement {
   std::uint32_t tokens_per_weight_;
 };
 
-/// Strategy 2: random tokens and equal partitions; a partition goes to the first N distinct nodes
-/// clockwise from its end. `previous` plays no part.
+/// Placement by random tokens with equal-sized partitions (Dynamo paper, section 6.2, strategy 2).
+/// A partition goes to the first N distinct nodes clockwise from its end. `previous` is ignored.
 class TokenPartitions final : public Placement {
  public:
   explicit TokenPartitions(std::uint32_t tokens_per_weight)

@@ -17,12 +17,12 @@ namespace {
 struct ZoneQueue {
   std::size_t places = 0;
   std::size_t next = 0;
-  std::vector<std::size_t> candidates;  // positions in the walk, rising
+  std::vector<std::size_t> candidates;  // Ascending indexes into the walk order.
 };
 
 using MembersById = std::unordered_map<NodeId, const ClaimMember*>;
 
-// Takes from `left` each member as the walk around the ring meets it.
+// Orders the members in `left` by their first appearance in the partitions after `partition`.
 std::vector<const ClaimMember*> walk_order(const Ring& ring, MembersById left,
                                            PartitionIndex partition) {
   std::vector<const ClaimMember*> order;
@@ -67,7 +67,8 @@ std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> mem
     zones[order[position]->zone].candidates.push_back(position);
   }
 
-  using Entry = std::tuple<std::size_t, std::size_t, ZoneQueue*>;  // places, position
+  // Entries sort by the number of nodes already chosen from the zone, and then by walk order.
+  using Entry = std::tuple<std::size_t, std::size_t, ZoneQueue*>;
   std::priority_queue<Entry, std::vector<Entry>, std::greater<>> nearest;
   const auto offer = [&nearest](ZoneQueue& zone) {
     if (zone.next < zone.candidates.size()) {

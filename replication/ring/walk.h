@@ -7,11 +7,10 @@
 
 namespace kindred {
 
-/// Every member that doesn't own `partition`, in the order in which they stand in for owners that
-/// are out of reach (sloppy quorum; Dynamo paper, section 4.6): the caller skips the dead ones. A
-/// zone that holds fewer of the partition's places so far, owners included, comes first; within a
-/// zone, the owners of the next partitions around the ring, then members without a partition.
-/// Members of weight 0 are no fallbacks. Pure; any order of `members` gives the same answer.
+/// Returns the fallback nodes of a partition for sloppy quorums, best first (Dynamo paper, section
+/// 4.6). These are all members with a nonzero weight that are not its replicas; the caller skips
+/// those that are down. Zones used least so far come first. Within a zone, the replicas of the
+/// following partitions precede members without partitions. The order of `members` does not matter.
 std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> members,
                               PartitionIndex partition);
 

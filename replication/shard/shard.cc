@@ -13,9 +13,9 @@ namespace kindred {
 
 namespace {
 
-/// Whether the node stays while its partition's list gets shorter, or quorums are reckoned with
-/// fewer copies from then on: then the new list may be met by fewer copies of a write than the old
-/// one was.
+/// Returns true if this node remains a replica while the partition's number of replicas decreases.
+/// It must then merge from its peers, because the smaller quorums may not overlap earlier write
+/// quorums.
 bool has_to_catch_up(const ClusterDocument& cluster, uint16_t partition, NodeId self) {
   const Move* move = cluster.find_move(partition);
   if (move == nullptr || move->phase != MovePhase::kReadOld) {
@@ -76,7 +76,8 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
       any_changed = place_copy(partition, is_first, epochs_before[p], fresh_copies) || any_changed;
       if (flushed) {
         core_.copies.at(partition).tree.reset();
-        core_.copies.at(partition).tree.doubt();  // what is above the flush is to be found anew
+        // Rebuild the tree from the records that are newer than the flush.
+        core_.copies.at(partition).tree.doubt();
       }
     }
   }
@@ -106,7 +107,8 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   reaper_.look_again(now);
 }
 
-/// Keys that were counted in some copies are those of copies of their own now.
+/// Creates the replicas of newly split partitions, and schedules recounting the keys of both the
+/// old and the new partitions.
 void Shard::split_copies(uint32_t known_before) {
   const KeyPartitions& partitions = core_.partitions();
   const uint32_t count = partitions.slot_partitions();
@@ -121,14 +123,15 @@ void Shard::split_copies(uint32_t known_before) {
       sweep_.count_anew(partition);
       copy.tree.shape(partitions.slots_of(partition));
       if (copy.state != CopyState::kNone) {
-        copy.tree.doubt();  // else it goes on telling that there is nothing
+        copy.tree.doubt();  // Without a local replica, the empty tree is already correct.
       }
     }
   }
   core_.has_unfit_tree = true;
 }
 
-/// What the document makes of this node's copy. True where its state is another one now.
+/// Updates the local replica's state to match the cluster configuration. Returns true if the state
+/// changed.
 bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
                        CopyState fresh_copies) {
   const ClusterDocument& cluster = core_.cluster();
@@ -143,18 +146,20 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
     const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
                          !cluster.ring.owns(partition, core_.self);
     if (arrives && (!was_held || is_new_epoch)) {
-      // Writes may have passed it by: also where it was whole under an earlier epoch.
+      // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
       const bool has_lost = is_first && fresh_copies == CopyState::kFilling;
       copy.state = has_lost ? CopyState::kFilling : CopyState::kArriving;
       copy.state = KINDRED_BUG(arriving_copy_serves) ? CopyState::kWhole : copy.state;
     } else if (!was_held) {
       copy.state = fresh_copies;
     } else if (!arrives && before == CopyState::kArriving) {
-      copy.state = CopyState::kFilling;  // the document came on before this copy was whole
+      // The move advanced before this replica finished bootstrapping.
+      copy.state = CopyState::kFilling;
     }
     if (is_new_epoch && cluster.regrouping.phase == Regrouping::Phase::kCarrying &&
         !KINDRED_BUG(actor_kept_for_carried_keys)) {
-      // A carried key may bring dots of this copy. A new write must not cover them unseen.
+      // A migrated key may contain old dots of this replica's actor. Change the actor, so that a
+      // new write does not cover versions that it has never seen.
       copy.actor = successor_of(copy.actor);
     }
     const bool is_kept = was_held && !(arrives && is_new_epoch);
@@ -164,7 +169,7 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
     }
   }
   note_round_known(copy, is_first, before);
-  // A tree that was in doubt while there was no copy is to be built now.
+  // A Merkle tree rebuild may have been postponed while there was no replica.
   core_.has_unfit_tree = core_.has_unfit_tree || copy.state != before;
   const bool did_catch_up = copy.catches_up;
   copy.catches_up = copy.state == CopyState::kWhole &&
@@ -172,8 +177,8 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
   return copy.state != before || copy.catches_up != did_catch_up;
 }
 
-/// What the copy must not take in is known where it was there before, or has nothing that a round
-/// could have been about. Whoever else begins has to ask an owner.
+/// Records whether the replica knows the partition's reap round. A replica that is newly created by
+/// a move does not, and must ask a peer.
 void Shard::note_round_known(Copy& copy, bool is_first, CopyState before) {
   core_.has_to_empty = core_.has_to_empty || copy.empties_to != 0;
   if (copy.state == CopyState::kNone || copy.state == before) {
@@ -214,8 +219,8 @@ void Shard::set_storage(StorageTrouble trouble) {
   if (before == StorageTrouble::kNone || trouble != StorageTrouble::kNone) {
     return;
   }
-  // Opened anew, an engine may show a write that it refused: it was acknowledged to nobody, but
-  // trees don't know of it.
+  // A reopened storage engine may contain writes that it reported as failed. They were never
+  // acknowledged, but they are missing from the Merkle trees.
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     core_.copies.at(static_cast<uint16_t>(p)).tree.doubt();
   }
@@ -230,7 +235,8 @@ void Shard::submit(ClientToken token, const Operation& operation, Now now,
   submit_placed(origin, operation, now);
 }
 
-/// Whoever made the operation may go by another document.
+/// Recomputes the key's partition, because the caller may have used a different cluster
+/// configuration.
 void Shard::submit_placed(const Origin& origin, const Operation& operation, Now now) {
   const bool may_differ =
       core_.has_cluster() && (core_.has_layers() || operation.key.partition >= core_.copies.size());
@@ -279,7 +285,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case IdKind::kForward:
     case IdKind::kKeyCheck:
     case IdKind::kExpiry:
-      return;  // they wait for no store
+      return;  // These components never wait for a store.
   }
 }
 
@@ -288,7 +294,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
   const KeyRef key = core_.has_layers() ? core_.placed(stored_key) : stored_key;
   core_.large_keys.drop(key);
   if (key.is_internal()) {
-    ++core_.metrics.storage_failures;  // whoever waits for it is told by stored()
+    ++core_.metrics.storage_failures;  // stored() reports the failure to the waiting component.
     return;
   }
   if (key.hint_for != 0) {
@@ -348,12 +354,12 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kKeyCheck:
     case IdKind::kExpiry:
     case IdKind::kCatchUp:
-      return;  // they load nothing by themselves
+      return;  // These components never load keys directly.
   }
 }
 
-/// Damaged records among those that a range read brought are put aside, and their copies filled
-/// again. False where there were any: what is left is not all that was stored.
+/// Quarantines any corrupt records in a page, which makes their replicas bootstrap again. Returns
+/// false if there were any, because the page is then incomplete.
 bool Shard::all_readable(std::span<const RangeEntry> entries) {
   bool all = true;
   for (const RangeEntry& entry : entries) {
@@ -382,14 +388,14 @@ void Shard::found_corrupt(const KeyRef& key) {
   if (key.hint_for == 0) {
     return core_.quarantine(key);
   }
-  ++core_.metrics.quarantined_records;  // it was not counted among the hints
+  // The record was never counted as a hint, so the hint counters stay unchanged.
+  ++core_.metrics.quarantined_records;
   const bool is_mark = key.hint_for == kRoundMarks;
   if (!is_mark && key.hint_for != kLogRecords) {
     return core_.ports.quarantine(key);
   }
-  // A mark: where the copies stood is not known any more; they are filled again, once an owner
-  // told. A log record: the replicas may have forgotten a promise, so they must be bootstrapped
-  // before they vote again.
+  // The replicas must be bootstrapped again. After losing a RoundMark, they also have to learn the
+  // reap round from a peer. After losing a log record, they may have forgotten a vote.
   bool any_fills = false;
   for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
     const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
@@ -401,7 +407,8 @@ void Shard::found_corrupt(const KeyRef& key) {
   if (is_mark) {
     reaper_.note_unknown();
   }
-  const bool is_replaced = is_mark && any_fills;  // by the mark that tells of the loss
+  // In this case, store_loss() overwrites the corrupt mark.
+  const bool is_replaced = is_mark && any_fills;
   if (core_.store_loss(key.partition) && !is_replaced) {
     core_.ports.quarantine(key);
   }
@@ -452,7 +459,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kForward:
     case IdKind::kKeyCheck:
     case IdKind::kCatchUp:
-      return;  // they read no ranges here
+      return;  // These components never read local ranges.
   }
 }
 
@@ -510,11 +517,12 @@ bool Shard::needs_tick() const {
          (core_.has_cluster() && reaper_.active());
 }
 
-/// The partition's copy, in which a start found something.
+/// Returns the replica of a partition for which records were found at startup.
 Copy& Shard::note_found(uint16_t partition) {
   Copy& copy = core_.copies.at(partition);
   if (copy.state == CopyState::kNone) {
-    copy.state = CopyState::kDeparting;  // it was on its way when the process ended
+    // The process stopped before the handoff finished, so resume it.
+    copy.state = CopyState::kDeparting;
     copy.actor = core_.ports.random();
     departure_.look_again();
   }

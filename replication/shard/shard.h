@@ -32,190 +32,205 @@
 
 namespace kindred {
 
-/// A copy that is not whole for every list that it is on, or goes, and how far it has come since
-/// its work began (again).
+/// The progress of a local replica that is bootstrapping or being handed off. The counters restart
+/// with each attempt.
 struct Transfer {
   uint16_t partition = 0;
-  CopyState state = CopyState::kNone;  // kFilling, kArriving, kDeparting
-  NodeId source = 0;  // read from just now; 0: none. A departing copy goes to all owners
+  CopyState state = CopyState::kNone;  // One of `kFilling`, `kArriving` and `kDeparting`.
+  /// The node that a bootstrap is currently reading from, or 0. A handoff has no source.
+  NodeId source = 0;
   uint64_t keys = 0;
   uint64_t bytes = 0;
 };
 
-/// One worker's share of a node: coordinates requests for, and keeps the copies of, the partitions
-/// that belong to it. A plain state machine: every method is a step; what it decides comes out
-/// through ShardPorts. Not thread-safe; one thread steps it. Steps don't nest: a port must not call
-/// back into the shard.
+/// One worker thread's share of a node. It holds the replicas of its partitions and coordinates
+/// their requests. The shard is a deterministic state machine: each call is one step, and all I/O
+/// goes through ShardPorts. It is neither thread-safe nor reentrant, so a port must not call back
+/// into it.
 class Shard {
  public:
-  /// The ports outlive the shard. `large` null: the driver copies large records like any.
+  /// The ports must outlive the shard. If `large` is null, large records are copied like any
+  /// others.
   Shard(const ShardConfig& config, NodeId self, ShardPorts& ports,
         LargeRecordPorts* large = nullptr);
   Shard(const Shard&) = delete;
   Shard& operator=(const Shard&) = delete;
 
-  /// Installs the committed cluster. The first call: what is in the engine is as good as
-  /// `fresh_copies` says (kWhole, kFilling). Later ones, on each change of the document (a flush
-  /// stamp too): copies that the node comes to serve without having filled them before start so;
-  /// those that a move brings arrive, those that no list names any more depart. New copies have new
-  /// actors. Call before any other step.
+  /// Installs a committed cluster configuration. Call this before anything else, and again after
+  /// each change, including a flush. `fresh_copies` (`kWhole` or `kFilling`) is the state of the
+  /// replicas at startup and of those that the node gains without a move. Replicas gained by a move
+  /// become `kArriving`, and those no longer assigned to this node are handed off. Each new replica
+  /// gets a new actor.
   void set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyState fresh_copies, Now now);
-  /// The node's opinion of a peer. A peer that goes down fails what waits for it.
+  /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
+  /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
-  /// Requests for these keys are about to come. GCC would drop a call that only prefetches.
+  /// Prefetches partition data for upcoming requests. It is always inlined, because GCC removes
+  /// calls to functions that only prefetch.
   [[gnu::always_inline]] void prefetch(std::span<const KeyRef> keys) const {
     for (const KeyRef& key : keys) {
       core_.prefetch(key.partition);
     }
   }
-  /// Executes the requests that wait at this shard's leaders, and sends what the turn has produced.
-  /// Call it at the end of each turn, with wake_clients(), until both return false.
+  /// Executes the requests queued at this shard's partition leaders and sends the resulting
+  /// messages. At the end of each event loop iteration, call this and wake_clients() until both
+  /// return false.
   bool run_leaders(Now now) {
     core_.now_ms = now.cluster_ms;
     return leadership_.run(now);
   }
-  /// Lets the next run_leaders() resume the partition's suspended procedures. This is not a step,
-  /// so a port or a procedure may call it.
+  /// Lets the next run_leaders() resume the partition's suspended procedures. Unlike most methods,
+  /// this may be called from a port or a procedure.
   void wake_procedure(uint16_t partition) { leadership_.wake_procedure(partition); }
-  /// Takes what another shard of this node has given to ShardPorts::post(). The next run_leaders()
+  /// Queues mail that another local shard passed to ShardPorts::post(). The next run_leaders()
   /// handles it.
   void deliver(StepMail mail) { leadership_.deliver(std::move(mail)); }
-  /// Orderly stop: new requests are refused (kOverloaded), running ones end.
+  /// Starts a graceful shutdown. New requests are refused with kOverloaded, and running ones
+  /// finish.
   void drain() { core_.draining = true; }
-  /// Whether a write may still arrive although its request is over. That is so for hints and, while
-  /// a
-  /// regrouping closes, for log entries and atomic requests on the keys that move.
+  /// Returns true if a write could still take effect after its request has ended. This applies to
+  /// pending hints and, while a key migration is starting, to log entries and atomic requests on
+  /// the migrating keys.
   bool has_late_writes() const;
-  /// Before a restart: other replicas coordinate, as long as there are any, and have the hints.
+  /// Prepares for a restart by leaving coordination to other replicas whenever possible, and by
+  /// handing off hints.
   void yield() {
     core_.yields = true;
     handoff_.on_yield();
   }
-  /// Whether `now` is the cluster's time, as it is unless the driver says otherwise; see
-  /// Membership::knows_time(). Before, what others pass on is refused, as lifetimes would be wrong.
-  /// The driver itself submits nothing.
+  /// Sets whether the cluster clock is synchronised, which is assumed by default (see
+  /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
+  /// wrong, and the caller must not submit any.
   void set_knows_time(bool knows_time) { core_.knows_time = knows_time; }
-  /// Membership::clock_error_ms(): a lock is free twice as long after its end.
+  /// Sets the clock error that Membership::clock_error_ms() measured. SET NX treats a key as
+  /// expired only after twice this margin.
   void set_measured_clock_error(uint32_t error_ms) { core_.measured_clock_error_ms = error_ms; }
-  /// The same, and no less than is configured.
+  /// Returns the larger of the measured and the configured clock error.
   uint32_t clock_error_ms() const { return core_.clock_error_ms(); }
-  /// What has become of the engine. While it is in trouble this node keeps nothing: it acknowledges
-  /// no write and coordinates none that another replica can, and answers reads as before. Back from
-  /// it, it must hold all that it acknowledged: an engine that may not is for another run.
+  /// Reports the health of the storage engine. During a storage error, this node still answers
+  /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
+  /// if the engine still has every acknowledged write; otherwise the node must restart.
   void set_storage(StorageTrouble trouble);
-  /// Takes new defaults (CONFIG SET); requests under way keep theirs.
+  /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
   void set_config(const ShardConfig& config) {
     core_.set_config(config);
     reaper_.config_changed();
   }
 
-  /// A client's request on a key of this shard's partitions. Answered once through
-  /// ShardPorts::reply, perhaps within this call. Those of one `connection` on one partition keep
-  /// their order.
+  /// Submits a client request for a key in one of this shard's partitions. ShardPorts::reply() is
+  /// called exactly once, possibly before this returns. Requests from one connection to one
+  /// partition take effect in order.
   void submit(ClientToken token, const Operation& operation, Now now,
               ConnectionId connection = kNoConnection);
-  /// A page of keys in a partition of this shard, answered through ShardPorts::reply_scan.
+  /// Requests one SCAN page from a partition of this shard. The result goes to
+  /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
-  /// A client of this node waits for a key of this shard's partitions, or does so still or no more.
-  /// Never answered: ShardPorts::wake() says, perhaps often, that a try may be worth it. `wait.id`
-  /// has the client's worker in its top byte.
+  /// Reports that a local client has started, continues or has stopped blocking on a key. There is
+  /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
+  /// `wait.id` is the index of the client's worker.
   void await(const Await& wait, Now now) { waits_.place(wait, now); }
-  /// Wakes clients, of any node, whose keys have got something, and begins what woken ones
-  /// ask, and what waited behind an answered request. Call it once the steps of a turn are done.
-  /// True where requests began: they may have ended, too.
+  /// Wakes the blocked clients, on any node, whose keys have new elements, and starts the pipelined
+  /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
+  /// Returns true if any request started.
   bool wake_clients(Now now) {
     if (core_.awaited.any_to_look_at()) {
       waits_.wake(now);
     }
     return coordinator_.may_have_woken() && coordinator_.begin_woken(now);
   }
-  /// Which CopyNews are gathered from now on. Once the records were counted.
+  /// Selects which notifications are collected. Call it only after the stored records have been
+  /// counted at startup.
   void want_news(bool of_expiry, bool of_late_writes, Now now) {
     expiry_.turn(of_expiry, now);
     core_.news.wants_late = of_late_writes;
   }
-  /// Call every kExpiryLookMs while news of expiry are wanted.
+  /// Looks for expired keys. Call it every kExpiryLookMs while expiry notifications are enabled.
   void look_for_expired(Now now) { expiry_.look(now); }
   static constexpr uint64_t kExpiryLookMs = 50;
-  /// What has gathered. While any are wanted the driver empties it once a turn.
+  /// Returns the collected notifications. While any are enabled, the caller must drain them in each
+  /// event loop iteration.
   CopyNews& news() {
     expiry_.tell_replaced();
     return core_.news;
   }
-  /// Whether dead records are being erased, and keys counted anew.
+  /// Returns true while flushed records are being erased and keys recounted.
   bool is_sweeping() const { return sweep_.active(); }
-  /// Lets go what is old enough of deleted and expired keys, where all owners agree; the driver
-  /// calls it as often as start_anti_entropy(), and every few seconds where that is off. While a
-  /// cycle is under way, a call changes nothing.
+  /// Starts a cycle that removes old tombstones and expired keys on which all replicas agree,
+  /// unless one is already running. Call it as often as start_anti_entropy(), or every few seconds
+  /// if anti-entropy is disabled.
   void start_reaping(Now now) {
     reaper_.start_cycle(now);
     waits_.drop_silent(now);
     leadership_.expire_histories(now);
   }
-  /// Compares this shard's copies with the other owners', and brings together what differs; the
-  /// driver calls it every anti-entropy-interval-ms. While a cycle is under way, a call changes
-  /// nothing.
+  /// Starts a cycle that compares this shard's replicas with their peers and repairs the
+  /// differences, unless one is already running. Call it every `anti-entropy-interval-ms`.
   void start_anti_entropy(Now now) { anti_entropy_.start_cycle(now); }
-  /// The same for one partition of this shard and each of its other owners, at once. Answered
-  /// through ShardPorts::reply_repair, perhaps within this call.
+  /// Runs anti-entropy immediately between one local partition and all its other replicas. The
+  /// result goes to ShardPorts::reply_repair(), possibly before this returns.
   void repair(uint16_t partition, RepairToken token, Now now) {
     anti_entropy_.repair(partition, token, now);
   }
   void receive(NodeId from, const Message& message, Now now);
   void stored(StoreToken token, bool ok, Now now);
-  /// The engine refused a write that loads saw as `lost` until now; they see `shown`, null where
-  /// that is not known or a later store() hides it. `was_promised`: its store() had said kDone.
-  /// Comes before stored() of the same write.
+  /// Reports that the storage engine failed to write the state `lost`, which loads had been
+  /// returning. They now return `shown`, which is null if it is unknown or has been overwritten.
+  /// `was_promised` means that store() had returned kDone. Call this before stored() for the same
+  /// write.
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown, Now now);
   void loaded(StoreToken token, LoadStatus status, const State& state, Now now);
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                   Now now);
-  /// Ends what has timed out, hedges slow reads, goes on with fills and sweeps. Call every kTickMs
-  /// while needs_tick().
+  /// Handles timeouts, hedges slow reads and advances background work. Call it every kTickMs while
+  /// needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
   static constexpr uint64_t kTickMs = 5;
 
-  /// Counts a record found in the engine at start, before traffic. False where a flush made it
-  /// dead: it may be erased. A record of a partition that this node does not hold makes its copy
-  /// depart.
+  /// Counts a record found in storage at startup, before any requests. Returns false if the record
+  /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
+  /// handoff.
   bool count_existing(const KeyRef& key, const State& state, Now now);
-  /// The last step of a clean stop: nothing is stored from here on, so that what saved_copy() tells
-  /// stays true.
+  /// Stops all further writes at the end of a clean shutdown, so that the results of saved_copy()
+  /// remain accurate.
   void seal();
-  /// What to keep of a copy for the next start, after seal(); none where the copy is not known
-  /// exactly. Flush stamp and number of partitions must be the same then.
+  /// Returns a replica's Merkle tree and key counts for the next startup, or nullopt if they may be
+  /// inaccurate. Call it after seal(). The result is valid only for the same flush timestamp and
+  /// number of partitions.
   [[nodiscard]] std::optional<SavedCopy> saved_copy(uint16_t partition);
-  /// Takes a copy over as saved_copy() told it, in place of count_existing() for each of its
-  /// records; it is compared with them later. False: it can't be true, the records must be counted.
+  /// Restores the result of saved_copy(), which avoids calling count_existing() for each record. It
+  /// is verified against storage later. Returns false if it is inconsistent, in which case the
+  /// records must be counted.
   [[nodiscard]] bool restore_copy(uint16_t partition, SavedCopy&& saved);
-  /// The engine holds a damaged record (found by a scan): its copy is filled again.
+  /// Reports a corrupt record that a storage scan found. The affected replica is bootstrapped
+  /// again.
   void found_corrupt(const KeyRef& key);
 
-  /// As installed last.
+  /// Returns the most recently installed cluster configuration.
   const ClusterDocument& cluster() const { return core_.cluster(); }
-  /// Copies that are not whole, in the order of the partitions.
+  /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
-  /// Its document lets this node leave, and nothing that was its to keep is here any more: neither
-  /// copies nor hints. ShardPorts::copies_changed() tells when that changes.
+  /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
+  /// to hand off. ShardPorts::copies_changed() is called when the result changes.
   bool may_go() const;
   const ShardMetrics& metrics() const { return core_.metrics; }
   const BudgetFigures& background() const { return core_.budget.figures(); }
   Copies& copies() { return core_.copies; }
   const HintBook& hints() const { return core_.hints; }
-  /// Who asked for what goes by this id, in messages and in stores; null where nothing does any
-  /// more. May be called within a step. Good until the next one.
+  /// Returns the origin of the request with this message id or storage token, or null if it has
+  /// ended. A port may call this. The pointer is valid until the shard handles its next event.
   const Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
   size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
-  /// The engine has begun to read a huge collection, or has ended that.
+  /// Reports that the storage engine has started or finished loading a huge collection.
   void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
-  /// What a load found, where another thread has made a collection of it. It is kept in memory
-  /// unless a flush made some of it dead. False: all of it is, so its head will do for loaded().
+  /// Caches a collection that a background thread has loaded, unless part of it has been flushed.
+  /// Returns false if all of it has, in which case loaded() needs only its context and floor.
   [[nodiscard]] bool keep_large(const KeyRef& key, const LargeKeys::Shared& collection);
-  /// In place of loaded(), where the key is a large collection in memory: that is newer than what
-  /// an engine shows. False, and nothing was done, where it is not.
+  /// Completes a load from the cache of large collections, which may be newer than storage. Returns
+  /// false if the key is not cached, in which case the caller must use loaded().
   [[nodiscard]] bool loaded_in_memory(StoreToken token, const KeyRef& key, Now now);
-  /// No stamp at or below this will be issued once a flush at it is installed.
+  /// Returns the current value of the shard's hybrid logical clock. All later writes get higher
+  /// timestamps.
   Stamp highest_stamp() const { return core_.clock.highest(); }
 
  private:

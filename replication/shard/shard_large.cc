@@ -1,4 +1,4 @@
-// Between the store and the large collections in memory (docs/design/large-collections.md).
+// Connects storage with the cache of large collections (docs/design/large-collections.md).
 
 #include <algorithm>
 #include <utility>
@@ -26,7 +26,8 @@ bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
   return collection->head().highest_stamp() > dead_up_to;
 }
 
-/// Those that are dead are erased at once: the sweep, or their next write, would have to load them.
+/// Drops flushed collections from the cache. Fully flushed ones are also erased from storage now,
+/// because erasing them later would require loading them.
 void Shard::flush_large_keys(Now now) {
   std::vector<KeyHolder> dead;
   core_.large_keys.drop_if([&](const KeyRef& key, const State& outline) {
@@ -38,7 +39,7 @@ void Shard::flush_large_keys(Now now) {
   });
   for (const KeyHolder& key : dead) {
     if (core_.commit(key.ref(), {}, {}, {}, Durability::kMemory, 0, now) == StoreStatus::kFailed) {
-      return;  // the sweep finds them
+      return;  // The background sweep will erase the remaining keys.
     }
   }
 }
@@ -57,12 +58,12 @@ bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
   return true;
 }
 
-/// Of the first entry that was left out. The page goes on once that key is in memory, with what it
-/// holds by then.
+/// Replaces the first omitted record in a page with a summary of its collection, loading the key if
+/// necessary, and then passes the page to range_read() again.
 void Shard::fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done,
                             Now now) {
   std::vector<RangeEntry> page(entries.begin(), entries.end());
-  std::vector<Value> kept;  // what the page views
+  std::vector<Value> kept;  // Owns the bytes that the page's entries point to.
   for (RangeEntry& entry : page) {
     entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
     entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();

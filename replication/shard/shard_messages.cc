@@ -1,4 +1,4 @@
-// Which part of a shard each message is for.
+// Dispatches each peer message to the component of the shard that handles it.
 #include <variant>
 
 #include "replication/shard/shard.h"
@@ -57,7 +57,7 @@ void Shard::receive_one(NodeId from, const PassOn& message, Now now) {
                           message.epoch < mine ? PassOnStatus::kStale : PassOnStatus::kBehind);
   }
   if (!core_.knows_time) {
-    // Where no fallback may stand in, the sender is to ask again: all owners may have just started.
+    // Without sloppy quorums, make the sender retry, because all replicas may have just started.
     return refuse_pass_on(
         from, message,
         core_.config.quorum.is_sloppy ? PassOnStatus::kRefused : PassOnStatus::kBehind);
@@ -66,7 +66,8 @@ void Shard::receive_one(NodeId from, const PassOn& message, Now now) {
   origin.passer = from;
   origin.passed_id = message.id;
   origin.as_fallback = message.as_fallback;
-  coordinator_.submit(origin, *message.operation, now);  // its epoch says by which document
+  // The epochs match, so the key's partition is already correct.
+  coordinator_.submit(origin, *message.operation, now);
 }
 
 void Shard::refuse_pass_on(NodeId from, const PassOn& message, PassOnStatus status) {

@@ -1,4 +1,5 @@
-// What a clean stop keeps of a shard's copies, and what a start makes of it.
+// Saves the replicas' Merkle trees and key counts at a clean shutdown, and restores them at
+// startup.
 #include <utility>
 
 #include "replication/causal/bug_bank.h"
@@ -15,7 +16,7 @@ void Shard::seal() {
 
 std::optional<SavedCopy> Shard::saved_copy(uint16_t partition) {
   const Copy& copy = core_.copies.at(partition);
-  // What is on its way out of the counts after a loss comes right when records are counted.
+  // The counts may be wrong after a storage error, so make the next startup recount the records.
   const bool has_lost =
       core_.metrics.quarantined_records != 0 || core_.metrics.storage_failures != 0;
   if (has_lost || copy.state == CopyState::kNone || copy.sweep || !copy.tree.is_exact()) {

@@ -10,11 +10,12 @@ namespace {
 
 __extension__ using Wide = __int128;
 
-// kind, overflow, is_signed, bits, then offset and value: little-endian, as they lie.
+// An encoded operation has one byte each for kind, overflow, is_signed and bits, followed by the
+// little-endian offset and value.
 constexpr size_t kOpBytes = 4 + 2 * sizeof(uint64_t);
-// 0 or 1, then the number.
+// An encoded result is a presence byte followed by the number.
 constexpr size_t kResultBytes = 1 + sizeof(int64_t);
-static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are copied as they lie");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the encodings assume a little-endian CPU");
 
 uint64_t read_bits(std::string_view bytes, uint64_t offset, unsigned count) {
   uint64_t value = 0;
@@ -38,14 +39,14 @@ void write_bits(std::string& bytes, uint64_t offset, unsigned count, uint64_t va
   }
 }
 
-/// The integer that the low bits mean.
+/// Interprets the low bits as an integer of the operation's width and signedness.
 Wide as_integer(uint64_t low_bits, const BitfieldOp& op) {
   const unsigned unused = 64U - op.bits;
   return op.is_signed ? Wide{static_cast<int64_t>(low_bits << unused) >> unused}
                       : Wide{low_bits << unused >> unused};
 }
 
-/// What a number that may not fit becomes; nothing where it is refused.
+/// Applies the operation's overflow policy. Returns nullopt if OVERFLOW FAIL rejects the number.
 BitfieldResult fitted(Wide number, const BitfieldOp& op) {
   const Wide max = (Wide{1} << (op.is_signed ? op.bits - 1 : op.bits)) - 1;
   const Wide min = op.is_signed ? -max - 1 : 0;
@@ -73,7 +74,7 @@ BitfieldResult run_one(const BitfieldOp& op, std::string& bytes) {
     return static_cast<int64_t>(old);
   }
   const bool adds = op.kind == BitfieldOp::Kind::kIncrement;
-  // Redis takes a negative number to be set unsigned for one that is far too large.
+  // As in Redis, setting an unsigned field to a negative number overflows upwards.
   const Wide given = op.is_signed || adds ? Wide{op.value} : Wide{static_cast<uint64_t>(op.value)};
   const BitfieldResult now = fitted(adds ? old + given : given, op);
   if (!now) {

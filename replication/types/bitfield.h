@@ -17,9 +17,9 @@ struct BitfieldOp {
   Kind kind = Kind::kGet;
   Overflow overflow = Overflow::kWrap;
   bool is_signed = false;
-  uint8_t bits = 1;          // 1 to 64, unsigned to 63
-  uint64_t offset_bits = 0;  // at most kBitfieldOffsetMax
-  int64_t value = 0;         // to set, or to add
+  uint8_t bits = 1;  // The width: 1 to 64 if signed, and 1 to 63 if unsigned.
+  uint64_t offset_bits = 0;  // At most kBitfieldOffsetMax.
+  int64_t value = 0;  // The value to set, or the increment.
 
   bool writes() const { return kind != Kind::kGet; }
   friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;
@@ -28,27 +28,27 @@ struct BitfieldOp {
 /// No string is longer than 4 GiB.
 inline constexpr uint64_t kBitfieldOffsetMax = (uint64_t{1} << 35) - 1;
 
-/// What an operation answers; nothing where Overflow::kFail refused it.
+/// The result of one operation, or nullopt if it overflowed under OVERFLOW FAIL.
 using BitfieldResult = std::optional<int64_t>;
 
-/// Bytes that a string needs for what the operations write; 0: nothing is written.
+/// Returns the string length that the write operations need, or 0 if there are none.
 [[nodiscard]] uint64_t bytes_written(std::span<const BitfieldOp> ops);
 
-/// Carries out the operations in their order on `bytes`, which is at least bytes_written() long.
-/// Bits beyond its end read as zero.
+/// Applies the operations in order to `bytes`, which must be at least bytes_written() long. Bits
+/// beyond its end read as zero.
 [[nodiscard]] std::vector<BitfieldResult> run_bitfield(std::span<const BitfieldOp> ops,
                                                        std::string* bytes);
 
-/// The same of operations that only read.
+/// Runs read-only BITFIELD operations on `bytes`.
 [[nodiscard]] std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops,
                                                         std::string_view bytes);
 
-/// BITOP. Shorter values count as if zeros followed; kNot takes one value.
+/// The operators of BITOP. Shorter values are padded with zeros, and kNot takes a single value.
 enum class BitwiseOp : uint8_t { kAnd, kOr, kXor, kNot };
 [[nodiscard]] std::string combine_bits(BitwiseOp op, std::span<const std::string_view> values);
 
-/// Operations and results as an operation's and an outcome's value carry them. Decoding is false
-/// for anything malformed.
+/// These convert operations and results to and from the `value` field of an Operation or Outcome.
+/// Decoding returns false for malformed input.
 [[nodiscard]] std::string encode_bitfield(std::span<const BitfieldOp> ops);
 [[nodiscard]] bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops);
 [[nodiscard]] std::string encode_results(std::span<const BitfieldResult> results);

@@ -16,14 +16,14 @@ namespace kindred {
 
 namespace {
 
-/// Numbers that sort as the scores do.
+/// Maps a score to an integer with the same sort order.
 uint64_t order_of(double score) {
   constexpr uint64_t kSign = uint64_t{1} << 63;
   const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
   return (bits & kSign) != 0 ? ~bits : bits | kSign;
 }
 
-/// The first bytes of a place as a number that sorts as they do.
+/// Maps the first eight bytes of a list position to an integer with the same sort order.
 uint64_t order_of(std::string_view place) {
   uint64_t number = 0;
   std::memcpy(&number, place.data(), std::min(place.size(), sizeof number));
@@ -260,7 +260,7 @@ void Collection::remove(const Sibling* sibling) {
     }
     hidden_ -= hidden_ > 0 && has_other(*sibling) ? 1 : 0;
   }
-  by_dot_.erase(sibling);  // last, as it may be gone then
+  by_dot_.erase(sibling);  // This must come last, because it may free the sibling.
 }
 
 void Collection::join_head(const State& other, std::vector<Dot>* removed) {
@@ -280,7 +280,7 @@ void Collection::join_head(const State& other, std::vector<Dot>* removed) {
 bool Collection::prune(std::span<const ActorId> in_use) {
   boost::container::flat_set<ActorId> kept;
   for (const ActorId actor : in_use) {
-    kept.insert(actor);  // the constructor for a range takes seconds to compile
+    kept.insert(actor);  // The range constructor takes seconds to compile.
   }
   by_dot_.visit(0, [&kept](const Sibling& sibling) {
     kept.insert(sibling.dot.actor);
@@ -289,10 +289,10 @@ bool Collection::prune(std::span<const ActorId> in_use) {
   return kindred::prune(head_, std::vector<ActorId>(kept.begin(), kept.end()));
 }
 
-// One by one, each element of a batch would wait for memory three times: for a leaf of each index,
-// and for what it replaces.
+// Prefetches the memory that a delta will touch. Otherwise each element would incur three cache
+// misses in sequence: one leaf in each index, and the element that it replaces.
 void Collection::prefetch(const State& change) const {
-  constexpr size_t kDotsMax = 256;  // more would push each other out of the cache
+  constexpr size_t kDotsMax = 256;  // More prefetches would evict each other from the cache.
   if (change.siblings.size() < 2 || change.context.dots().size() > kDotsMax || is_list()) {
     return;
   }

@@ -11,21 +11,21 @@
 
 namespace kindred {
 
-/// In the order of their dots.
+/// Orders elements by dot (their unique write id), oldest first.
 struct DotOrder {
   static constexpr bool kIsPrimary = true;
   static uint64_t key(const Sibling& element) { return element.dot.stamp; }
   static bool stands_before(const Sibling& a, const Sibling& b) { return a.dot < b.dot; }
 };
 
-/// In the order of walk_place(), those of one name side by side, the newest first.
+/// Orders elements by the hash of their name. Versions of one name are adjacent, newest first.
 struct NameOrder {
   static constexpr bool kIsPrimary = false;
   static uint64_t key(const Sibling& element);
   static bool stands_before(const Sibling& a, const Sibling& b);
 };
 
-/// As the type has them: members by score, a list's elements by place, a stream's entries by id.
+/// Orders sorted set members by score, list elements by position and stream entries by id.
 struct TypeOrder {
   static constexpr bool kIsPrimary = false;
   uint8_t type = kTypeString;
@@ -33,123 +33,124 @@ struct TypeOrder {
   bool stands_before(const Sibling& a, const Sibling& b) const;
 };
 
-/// A key of many elements, as a node has it in memory: what a State says, where an element is found
-/// and changed in a time that hardly grows with their number (docs/design/large-collections.md).
-/// A copy is a snapshot: it takes O(1), and another thread may read and change it.
+/// The indexed in-memory form of a large hash, set, sorted set, list or stream. It holds the same
+/// information as a State, but finds and updates an element in O(log N). Copying it takes O(1) and
+/// gives an independent snapshot that another thread may use. See docs/design/large-collections.md.
 class Collection {
  public:
-  /// Whether a state can be one: elements of one type, `elements_min` at least.
+  /// Returns whether a state holds at least `elements_min` elements of one collection type.
   [[nodiscard]] static bool suits(const State& state, size_t elements_min);
   [[nodiscard]] static bool suits(uint8_t type);
-  /// Of a state that suits.
+  /// Builds a collection from a state, which must satisfy `suits()`.
   explicit Collection(const State& state);
-  /// One that was never written, for a type that suits.
+  /// Creates an empty collection of a supported type.
   explicit Collection(uint8_t type) : type_(type), by_place_(TypeOrder{type}) {}
 
   uint8_t type() const { return type_; }
-  /// Context and floor, without siblings.
+  /// Returns the version metadata (causal context and floor) as a State without siblings.
   const State& head() const { return head_; }
-  /// All siblings: elements, and ends.
+  /// Returns the number of siblings, counting both elements and TTL markers.
   size_t size() const { return by_dot_.size(); }
-  /// What the elements' values take.
+  /// Returns the total size of the elements' values.
   uint64_t value_bytes() const { return value_bytes_; }
-  /// About what all of it takes in memory.
+  /// Returns an estimate of the memory used.
   size_t memory_bytes() const { return size() * kBytesAnElement + value_bytes_; }
-  /// The same as of the state.
+  /// Returns the same digest as the equivalent State would have.
   [[nodiscard]] Digest digest() const;
   [[nodiscard]] Dot highest_dot() const;
-  /// All of it as a state.
+  /// Converts the entire collection to a State.
   [[nodiscard]] State full_state() const;
-  /// The head, the ends, the oldest element and the few newest. That tells the key's type, and
-  /// until when it lives. It is never stored, or merged: the other elements would count as removed.
+  /// Returns a summary with the version metadata, the TTL markers, the oldest element and the
+  /// newest few. It is enough to determine the key's type and expiry time. Never store or merge it,
+  /// because the omitted elements would count as deleted.
   [[nodiscard]] State outline() const;
   static constexpr size_t kOutlinedElements = 16;
-  /// The ends alone, as siblings.
+  /// Returns the TTL markers, which are the siblings that hold the key's expiry times.
   const std::vector<const Sibling*>& ends() const { return ends_; }
-  /// Whether an end has come: then there may be dead elements among the others.
+  /// Returns whether a TTL has elapsed, in which case some elements may be expired.
   bool has_ended(uint64_t now_ms) const;
-  /// Whether all elements have died with it.
+  /// Returns whether all elements have expired.
   bool is_over(uint64_t now_ms) const;
 
-  /// What a change of it carries: see join().
+  /// Returns whether a state is a delta (see join()) instead of a full state.
   [[nodiscard]] static bool is_change(const State& state) { return state.context.vector().empty(); }
-  /// Whether it is still one after a merge with that state, or change.
+  /// Returns whether merging this state or delta would leave a collection of a single type.
   [[nodiscard]] bool takes(const State& state) const;
-  /// Whether a merge with that state leaves nothing of it but the head, as after DEL or SET. It may
-  /// say no where only a look at each element would tell.
+  /// Returns whether merging this state would remove all elements, as DEL and SET do. The check is
+  /// conservative: it returns false if it would have to examine each element.
   [[nodiscard]] bool is_replaced_by(const State& state) const;
-  /// What became of its siblings.
+  /// The siblings that a merge removed and added.
   struct Joined {
     std::vector<Dot> removed;
-    std::vector<const Sibling*> added;  // by dot; good until the next change
+    std::vector<const Sibling*> added;  // Sorted by dot, and valid until the next change.
   };
-  /// What merge() makes of the state and a change, which knows of single dots alone: of its own
-  /// siblings, and of what is gone.
+  /// Merges a delta, with the same result as merge(). A delta's context lists only the individual
+  /// dots of the siblings that it adds and removes.
   Joined join(const State& change);
-  /// From now on it knows all of the actor's events up to that stamp.
+  /// Extends the causal context to cover all of the actor's writes up to `stamp`.
   void raise(ActorId actor, Stamp stamp) { head_.context.raise(actor, stamp); }
 
-  // What merges are made of.
+  // The following are building blocks for merges.
 
-  /// Null where it has none of that dot. Good until that is removed.
+  /// Returns the sibling with this dot, or null. The pointer is valid until it is removed.
   const Sibling* find(const Dot& dot) const;
-  /// Whether a merge would take in a sibling of that dot.
+  /// Returns whether a merge would add a sibling with this dot, instead of discarding it as known.
   bool is_news(const Dot& dot) const { return !head_.context.covers(dot) && !(dot < head_.floor); }
-  /// It is of this type, or an end, and not there. The head stays as it is.
+  /// Adds a new element of the collection's type or a TTL marker, without updating the context.
   const Sibling* add(const Sibling& sibling);
-  /// One that find() gave.
+  /// Removes a sibling that find() returned.
   void remove(const Sibling* sibling);
   void prefetch(const State& change) const;
-  /// Takes in another's context and floor. Adds the dots of what goes with that to `removed`, which
-  /// may be null.
+  /// Merges the context and floor of `other`, and removes the siblings below the new floor. Their
+  /// dots are appended to `removed` unless it is null.
   void join_head(const State& other, std::vector<Dot>* removed = nullptr);
-  /// kindred::prune(). Looks at every element.
+  /// Removes obsolete actors from the context, like kindred::prune(). It visits every element.
   bool prune(std::span<const ActorId> in_use);
 
-  // How a client sees it. Only as long as no end has come.
+  // The following give the client's view. They are valid only while no TTL has elapsed.
 
-  /// How many elements show: of a stream the entries.
+  /// Returns the number of visible elements. For a stream, only entries count.
   size_t count() const {
     const bool has_names = type_ != kTypeList && type_ != kTypeStream;
     return (has_names ? by_name_.size() : by_place_.size()) - hidden_;
   }
-  /// Whether all elements show, so that their ranks are those that clients know.
+  /// Returns whether no element is hidden by a concurrent version, so that ranks in the indexes
+  /// match those that clients see.
   bool is_plain() const { return hidden_ == 0; }
-  /// Elements of all types but lists.
+  /// Returns the index by name, which is empty for a list.
   const RankedElements<NameOrder>& by_name() const { return by_name_; }
-  /// Members of a sorted set by score, a list's elements in their order, a stream's entries by id.
+  /// Returns the index by score (sorted sets), position (lists) or entry id (streams).
   const RankedElements<TypeOrder>& by_place() const { return by_place_; }
   /// Calls `visit(element)` for each version of the name, the newest first.
   template <typename Visit>
   void visit_versions(std::string_view name, Visit visit) const;
-  /// In the order of their dots.
+  /// Returns the index of all siblings by dot.
   const RankedElements<DotOrder>& by_dot() const { return by_dot_; }
 
  private:
-  /// A sibling, and its places in the orders.
+  /// The approximate size of a sibling and its index entries.
   static constexpr size_t kBytesAnElement = 144;
 
   bool is_list() const { return type_ == kTypeList; }
   bool has_place(const Sibling& element) const;
-  /// Whether another version of it stands beside it.
+  /// Returns whether the indexes hold an element with the same name or list position.
   bool has_other(const Sibling& element) const;
 
   State head_;
   uint8_t type_ = kTypeString;
   uint64_t value_bytes_ = 0;
-  size_t hidden_ = 0;  // elements beside a newer one of their name, or in their place
+  size_t hidden_ = 0;  // The number of elements hidden by a newer concurrent version.
   std::vector<const Sibling*> ends_;
-  RankedElements<DotOrder> by_dot_;  // holds the siblings
+  RankedElements<DotOrder> by_dot_;  // This index owns the siblings.
   RankedElements<NameOrder> by_name_;
   RankedElements<TypeOrder> by_place_;
 };
 
-/// Ascending, each once.
+/// Returns the sorted union of two lists of dots.
 [[nodiscard]] std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more);
 
-/// What a change of a large collection carries to the other copies: what became of the siblings
-/// that were read (their dots, ascending) by a write of that dot, `after` which they are as it
-/// says.
+/// Builds the delta that replicates a write to a large collection. `read` lists the sorted dots of
+/// the siblings that the write read, `after` is what it made of them, and `dot` identifies it.
 [[nodiscard]] State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot);
 
 }  // namespace kindred

@@ -14,9 +14,9 @@ namespace {
 enum class RangeVerdict : char {
   kSame = 0,
   kDiffers,
-  kEmpty,         // differs: there is nothing in it
-  kListed,        // all of it
-  kListedInPart,  // up to the stamp of the page's last sibling
+  kEmpty,  // The range differs, and the responder has nothing in it.
+  kListed,  // The page lists all siblings in the range.
+  kListedInPart,  // The page lists the range up to the timestamp of its last sibling.
 };
 
 /// The siblings that a collection has in a range.
@@ -30,11 +30,11 @@ class Slice {
 
   size_t size() const { return end_ - begin_; }
   uint64_t sum() const { return by_dot_.sum_before(end_) - by_dot_.sum_before(begin_); }
-  /// Whether it is worth no parts, or can't have any.
+  /// Returns whether the slice is too small to split, or has only a single timestamp.
   bool is_short(size_t size_max) const {
     return size() <= size_max || stamp_at(0) == stamp_at(size() - 1);
   }
-  /// Appends about so many ranges of about one size, which make up this one. It is not short.
+  /// Appends up to `parts` subranges with similar numbers of siblings. Requires !is_short().
   void split(size_t parts, std::vector<StampRange>* ranges) const {
     const Stamp top = stamp_at(size() - 1);
     Stamp first = range_.first;
@@ -69,7 +69,7 @@ class Slice {
   size_t end_;
 };
 
-/// The merge within one range, in which the other side has `listed`. Leaves the head.
+/// Merges one range in which the peer has the siblings `listed`, without updating the context.
 void merge_range(Collection* into, const StampRange& range, const State& head,
                  std::span<const Sibling> listed) {
   std::vector<const Sibling*> gone;
@@ -96,7 +96,7 @@ void merge_range(Collection* into, const StampRange& range, const State& head,
   }
 }
 
-/// False where more than `count_max` differ in all.
+/// Adds the differences in a range to `found`. Returns false on finding more than `count_max`.
 bool compare_range(const Collection& before, const Collection& after, const StampRange& range,
                    size_t count_max, Collection::Joined* found) {
   constexpr size_t kComparedAtOnce = 256;
@@ -126,7 +126,7 @@ bool compare_range(const Collection& before, const Collection& after, const Stam
   return true;
 }
 
-/// As much as the page takes, and all that have the last one's stamp.
+/// Lists siblings until the page is full, but never splits those that share a timestamp.
 RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
                         const DifferenceLimits& limits, Siblings* listed, size_t* bytes) {
   size_t count = 0;
@@ -146,7 +146,7 @@ RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
   return count == slice.size() ? RangeVerdict::kListed : RangeVerdict::kListedInPart;
 }
 
-/// Takes those off the front that lie in the range.
+/// Removes and returns the leading siblings that lie in the range.
 std::span<const Sibling> take_within(const StampRange& range, std::span<const Sibling>* siblings) {
   const auto behind = std::ranges::find_if(*siblings, [&range](const Sibling& sibling) {
     return sibling.dot.stamp < range.first || sibling.dot.stamp > range.last;
@@ -221,7 +221,8 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
   return page;
 }
 
-/// Mostly a copy lacks the newest elements, and that is told by the first page.
+/// A replica usually lacks only the newest elements, so they get a range of their own in the first
+/// query.
 DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
     : own_(own), limits_(limits), merged_(own) {
   const StampRange held{0, std::min(own.highest_dot().stamp, StampRange().last - 1)};
@@ -271,14 +272,14 @@ bool DifferenceWalk::take(const DifferencePage& page) {
       left.push_back({theirs.back().dot.stamp + 1, range.last});
       merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs);
     } else if (own.is_short(limits_.listed_max)) {
-      return false;  // it was to be listed
+      return false;  // The peer should have listed this range.
     } else if (verdict != RangeVerdict::kEmpty || own.size() > limits_.elements_max) {
       own.split(limits_.parts, &left);
     } else if (looked_at < limits_.elements_max) {
       looked_at += own.size();
       merge_range(&merged_, range, page.listed, {});
     } else {
-      left.push_back(range);  // enough for one page
+      left.push_back(range);  // Defer the range to limit the work per page.
     }
   }
   open_.insert(open_.begin(), left.begin(), left.end());

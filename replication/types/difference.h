@@ -7,70 +7,72 @@
 
 #include "replication/types/collection.h"
 
-// Merging large collections at the cost of what differs. Ranges of stamps are compared by the sums
-// of their dots, and split where these differ (range-based set reconciliation: Meyer 2023).
-// docs/design/large-collections.md. Pure.
+// Merges large collections at a cost proportional to their difference, by range-based set
+// reconciliation (Meyer 2023). Timestamp ranges are compared by checksums of their dots, and are
+// split if those differ. See docs/design/large-collections.md.
 
 namespace kindred {
 
-/// What `after` lacks of `before`, and has beyond it. `added` is good as long as `after` has them.
-/// Nothing where that is more than `count_max` siblings.
+/// Returns the siblings removed and added between `before` and `after`. The `added` pointers refer
+/// into `after`. Gives up and returns nullopt on finding that more than `count_max` differ.
 [[nodiscard]] std::optional<Collection::Joined> difference(const Collection& before,
                                                            const Collection& after,
                                                            size_t count_max = SIZE_MAX);
-/// As merge() of their states. Both are of one type.
+/// Merges `other` into a collection of the same type, with the same result as merge().
 void merge_into(Collection* into, const Collection& other);
-/// The same with a state that it takes().
+/// Merges a state or delta into a collection. Requires `into->takes(other)`.
 void merge_into(Collection* into, const State& other);
 
-/// Bounds of one page. The two sides need not agree on them.
+/// The size limits of one reconciliation page. The two nodes may use different limits.
 struct DifferenceLimits {
   size_t ranges_max = 256;
-  size_t elements_max = 2048;            // listed, or removed
-  size_t bytes_max = size_t{128} << 10;  // of values; the last one may go over
-  size_t listed_max = 8;                 // a range in which the asker has more is compared first
-  size_t parts = 8;                      // of a range that differs; two at least
+  size_t elements_max = 2048;  // The number of elements listed or removed.
+  size_t bytes_max = size_t{128} << 10;  // The total size of values. The last may exceed it.
+  /// If the requester has more elements in a range, it compares checksums before asking for a list.
+  size_t listed_max = 8;
+  size_t parts = 8;  // The number of subranges that a differing range is split into, at least 2.
 };
 
-/// Both ends included.
+/// An inclusive range of timestamps.
 struct StampRange {
   Stamp first = 0;
   Stamp last = ~Stamp{0};
 };
 
-/// The answer to a DifferenceWalk's question.
+/// The reply to a query from a `DifferenceWalk`.
 struct DifferencePage {
-  std::string verdicts;  // a byte for each of the first ranges
-  /// The head, and the siblings of the ranges that were to be listed. Those that the asker knows
-  /// of have no value.
+  std::string verdicts;  // One result byte per range, for a prefix of the queried ranges.
+  /// The version metadata and the siblings of the listed ranges. Values that the requester has
+  /// already seen are omitted.
   State listed;
 };
 
-/// `known`: the asker's context. Nothing where the question is malformed.
+/// Answers a query from a requester whose context is `known`. Returns nullopt if it is malformed.
 [[nodiscard]] std::optional<DifferencePage> answer_difference(const Collection& all,
                                                               const CausalContext& known,
                                                               std::string_view question,
                                                               const DifferenceLimits& limits);
 
-/// Merges a snapshot with one at another node, page by page.
+/// Merges a snapshot of a collection with another node's snapshot, one page at a time.
 class DifferenceWalk {
  public:
   DifferenceWalk(const Collection& own, const DifferenceLimits& limits);
 
   const Collection& own() const { return own_; }
-  /// The same until take() is called.
+  /// Returns the next query to send. It does not change until take() is called.
   [[nodiscard]] std::string question() const;
-  /// All pages must be of one snapshot. False where it is malformed; the walk is useless then.
+  /// Merges a reply page. All pages must come from the same snapshot. Returns false if the page is
+  /// malformed, after which this object must be discarded.
   [[nodiscard]] bool take(const DifferencePage& page);
   bool is_done() const { return open_.empty(); }
-  /// Once it is done.
+  /// Returns the merged collection. Requires is_done().
   const Collection& merged() const { return merged_; }
 
  private:
   const Collection own_;
   const DifferenceLimits limits_;
-  Collection merged_;            // has the head of own_ until the end
-  std::deque<StampRange> open_;  // ascending
+  Collection merged_;  // Its context is updated only after the last page.
+  std::deque<StampRange> open_;  // The ranges left to compare, in ascending order.
 };
 
 }  // namespace kindred

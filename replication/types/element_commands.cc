@@ -22,11 +22,11 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// Names and values so long Redis packs into one piece of memory (hash-max-listpack-value), and so
-/// many numbers of a set (set-max-intset-entries).
+/// The Redis defaults of hash-max-listpack-value and set-max-intset-entries.
 constexpr size_t kPackedBytesMax = 64;
 constexpr size_t kIntegersMax = 512;
-/// So much may be told of elements that are picked again and again.
+/// The reply size limit for random picks with repetition, such as SRANDMEMBER with a negative
+/// count.
 constexpr uint64_t kPickedBytesMax = uint64_t{64} << 20;
 
 Outcome told(Value bytes) {
@@ -36,7 +36,7 @@ Outcome told(Value bytes) {
   return outcome;
 }
 
-/// Numbers by chance from one that chance gave (splitmix64, Steele et al. 2014).
+/// A seeded pseudo-random number generator (splitmix64, Steele et al. 2014).
 class Chance {
  public:
   explicit Chance(uint64_t seed) : state_(seed) {}
@@ -71,7 +71,7 @@ Outcome find(const ElementRequest& request, const Elements& elements) {
   return told(items.take());
 }
 
-/// So many different ones, or, where `wanted` is below zero, any so many.
+/// Picks up to `wanted` distinct elements at random. A negative count allows repetitions.
 std::vector<Element> pick(std::vector<Element> all, int64_t wanted, uint64_t seed) {
   Chance chance(seed);
   if (all.empty()) {
@@ -123,7 +123,8 @@ Outcome page(const ElementRequest& request, const Elements& elements, const Besi
                        : std::min(places.size(),
                                   static_cast<size_t>(std::max<int64_t>(request.integer, 1)));
   while (end < places.size() && places[end].first == places[end - 1].first) {
-    ++end;  // those in one place come together, or the next page would miss some
+    // Elements with the same hash must share a page, because the cursor cannot separate them.
+    ++end;
   }
   ItemWriter items;
   items.add(std::to_string(end < places.size() ? places[end].first : 0));
@@ -133,7 +134,7 @@ Outcome page(const ElementRequest& request, const Elements& elements, const Besi
   return told(items.take());
 }
 
-/// Name and value, of a set without the latter.
+/// Parses the arguments as name-value pairs, or as plain names for a set.
 std::vector<Element> elements_in(const ElementRequest& request) {
   std::vector<Element> elements;
   const size_t stride = has_values(request.type) ? 2 : 1;
@@ -202,7 +203,7 @@ Outcome take_elements(uint8_t type, const std::vector<Element>& taken, State* st
                       uint64_t now_ms) {
   Outcome outcome = tell_all(type, taken);
   outcome.integer = static_cast<int64_t>(taken.size());
-  std::vector<std::string> names;  // their own bytes go with the elements
+  std::vector<std::string> names;  // Copy the names, because removing the elements frees them.
   names.reserve(taken.size());
   for (const Element& element : taken) {
     names.emplace_back(element.name);
@@ -220,7 +221,7 @@ Outcome take(const ElementRequest& request, State* state, uint64_t now_ms) {
                        state, now_ms);
 }
 
-/// The members that a request's range means; nothing where it is malformed.
+/// Returns the members in the request's range, or nullopt if the range is malformed.
 std::optional<std::vector<Element>> members_meant(const ElementRequest& request, const State& state,
                                                   uint64_t now_ms) {
   SortedRange range;
@@ -246,7 +247,7 @@ Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms,
   if (request.arguments.size() != 1 || !decode_range(request.arguments.front(), &range)) {
     return failure(OutcomeCode::kStorageFailed);
   }
-  if (beside.count > 0) {  // an Excerpt holds exactly the members in the range
+  if (beside.count > 0) {  // An `Excerpt` holds exactly the members in the range.
     range.by = SortedRange::By::kRank;
     range.first = 0;
     range.last = -1;
@@ -273,7 +274,7 @@ Outcome put_if_absent(const ElementRequest& request, State* state, uint64_t now_
   return is_there ? Outcome{} : add_elements(request, state, now_ms);
 }
 
-/// Whether the key would have too many elements, or bytes, after the request.
+/// Returns an error if the request would exceed the key's element or byte limit.
 OutcomeCode check_size(const ElementRequest& request, const State& state, uint64_t now_ms,
                        const MutationLimits& limits) {
   if (request.what == What::kRemove || request.what == What::kTake ||
@@ -299,7 +300,7 @@ OutcomeCode check_size(const ElementRequest& request, const State& state, uint64
   if (count <= kElementsMax) {
     return OutcomeCode::kOk;
   }
-  State changed = state;  // only now is it worth a closer look
+  State changed = state;  // The estimate exceeds the limit, so compute the exact count.
   if (request.what == What::kReplace) {
     changed.siblings.clear();
   }
@@ -309,13 +310,13 @@ OutcomeCode check_size(const ElementRequest& request, const State& state, uint64
     put_elements(&changed, request.type, elements_in(request), now_ms);
   }
   const size_t size = Elements(changed, request.type, now_ms).size() + beside;
-  // Two sides of a cut may have made more; what is there can still be changed.
+  // Merging after a network partition can exceed the limit. Allow writes that do not add elements.
   const bool grows = size > Elements(state, request.type, now_ms).size() + beside;
   const size_t size_max = request.type == kTypeStream ? 2 * kElementsMax : kElementsMax;
   return size > size_max && grows ? OutcomeCode::kTooManyElements : OutcomeCode::kOk;
 }
 
-/// How many arguments a request must have at least.
+/// Returns the minimum number of arguments for a kind of request.
 size_t arguments_min(What what) {
   switch (what) {
     case What::kPutIfAbsent:
@@ -328,7 +329,7 @@ size_t arguments_min(What what) {
   }
 }
 
-/// Whether a request of another node holds nothing that its type can't.
+/// Checks that a request, which may come from a peer, is valid for its collection type.
 bool fits_type(const ElementRequest& request) {
   if (request.type == kTypeStream) {
     return request.what == What::kReplace;
@@ -442,10 +443,10 @@ Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
 Outcome replace_versions(const ElementRequest& request, const ClientContext& context, State* state,
                          uint64_t now_ms, const MutationLimits& limits) {
   if (request.type == kTypeStream) {
-    return failure(OutcomeCode::kWrongType);  // its parts have names of their own
+    return failure(OutcomeCode::kWrongType);  // A stream's element names are internal.
   }
   if (request.type == kTypeList) {
-    return failure(OutcomeCode::kWrongType);  // its elements have no names
+    return failure(OutcomeCode::kWrongType);  // List elements have no names.
   }
   const bool puts = request.what == What::kPutVersion;
   if (request.arguments.size() != (puts ? 2 : 1)) {
@@ -474,7 +475,7 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
   };
   auto& siblings = state->siblings;
   const bool replaces = std::any_of(siblings.begin(), siblings.end(), is_replaced);
-  // Merges may go over the limit: a write that adds no version is not refused.
+  // Merges can exceed the sibling limit, so only reject writes that increase the count.
   const auto versions =
       static_cast<size_t>(std::count_if(siblings.begin(), siblings.end(), is_version));
   if (puts && !replaces && versions >= limits.siblings_max) {

@@ -10,32 +10,34 @@
 
 namespace kindred {
 
-/// More elements than this a collection does not take: now and then all of them go to another node.
+/// The maximum number of elements in a collection. It is limited because an entire collection must
+/// sometimes be sent to another node.
 inline constexpr size_t kElementsMax = size_t{1} << 24;
 
-/// So many elements Redis packs into one piece of memory (hash-max-listpack-entries), and tells in
-/// one page.
+/// Redis stores collections up to this size compactly (hash-max-listpack-entries) and returns them
+/// in a single scan page.
 inline constexpr size_t kPackedElementsMax = 128;
 
-/// Their names, and their values where the type has some, as items.
+/// Builds a reply with each element's name, followed by its value if the type has values.
 [[nodiscard]] Outcome tell_all(uint8_t type, const std::vector<Element>& elements);
 
-/// A request that reads, on a key that shows its type, or nothing.
+/// Executes a read request. The key must be missing or have the request's type.
 [[nodiscard]] Outcome run_read(const ElementRequest& request, const State& state, uint64_t now_ms,
                                const MutationLimits& limits);
 
-/// The same of one that writes. What it refuses changes nothing. New elements have no dots.
+/// Executes a write request on a key that is missing or has the request's type. A rejected request
+/// changes nothing. The caller must assign dots to the new elements.
 [[nodiscard]] Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
                                 const MutationLimits& limits);
 
-/// DPUT and DDEL of a field (ElementRequest::is_of_versions()).
+/// Executes DPUT or DDEL with the FIELD option.
 [[nodiscard]] Outcome replace_versions(const ElementRequest& request, const ClientContext& context,
                                        State* state, uint64_t now_ms, const MutationLimits& limits);
 
-/// How many a client sees: of a stream, the entries.
+/// Returns the number of elements that a client sees. For a stream, only entries count.
 [[nodiscard]] size_t count_elements(const State& state, uint8_t type, uint64_t now_ms);
 
-/// OBJECT ENCODING, as Redis 7.0 would hold such a collection by default.
+/// Returns the OBJECT ENCODING that Redis 7.0 would report with its default settings.
 [[nodiscard]] std::string_view encoding_of_elements(const State& state, uint8_t type,
                                                     uint64_t now_ms);
 

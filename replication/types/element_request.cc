@@ -8,7 +8,7 @@ namespace kindred {
 
 namespace {
 
-/// The first byte, which no question about a string has.
+/// The first byte of an encoded request, which distinguishes it from a `StringQuestion`.
 constexpr uint8_t kMark = 0xe1;
 constexpr size_t kHeadBytes = 3;
 constexpr size_t kArgumentsAt = kHeadBytes + sizeof(int64_t) + sizeof(uint64_t);

@@ -12,121 +12,125 @@
 
 namespace kindred {
 
-/// What a command does with the elements of a key, worked out where they lie. HSET and SADD are the
-/// same here: a set's elements have no value.
+/// A command on a collection, in the form that is sent to a replica for execution. Types share
+/// request kinds: for example, HSET and SADD are both kPut.
 struct ElementRequest {
   enum class What : uint8_t {
-    // Reads. The answers are items (ItemReader), but for kCount.
-    kFind = 1,  // of each name its value, of a set's member an empty one; missing ones are missing
-    kAll,       // name, and of a hash value, of each element
-    kCount,     // `integer`
-    kPick,   // as kAll, of `integer` elements at random; fewer than zero: the same may come again
-    kPage,   // the next cursor, then as kAll, about `integer` elements from `cursor` on
-    kRange,  // as kAll, those of a SortedRange, which is the argument, in its order
-    kRangeCount,  // of the same, `integer`
-    kRank,        // member: `integer`, and has_value; from the highest on where `cursor` is 1
-    // Reads of lists. Places are counted from 0, or from -1 backwards; an end is a ListEnd.
-    kListRange,  // elements from place `integer` to `cursor`
-    kListFind,  // element, how many (0: all), among how many (0: all): places of those equal to it;
-                // `integer`: from the which one on, below 0 from the end on
-    kListEnd,   // the element at the end `cursor`
-    // Of streams (stream_requests.h); `integer` may tell a StreamFlaw. Ids are as bytes_of() has
-    // them.
-    // Those on a group begin with the key, which is for the reply alone.
-    kEntries = 13,    // lowest and highest id: id and fields of each, `integer` at most; 0: all
-    kExistence,       // nothing, or a group: `integer` is 0 where it is there
-    kStreamParts,     // as kAll, but of the entries the first `integer`, and the last; 0: all
-    kPendingEntries,  // key, group, and a PendingRange or nothing: tell_pending()
-    kGeoSearch = 24,  // a GeoSearch, which is the argument: tell_places()
+    // Reads. Lists of results are encoded by ItemWriter, and numbers go in Outcome::integer.
+    kFind = 1,  // Returns the value of each named element. Set members have empty values.
+    kAll,  // Returns all elements: each name, and its value if the type has values.
+    kCount,  // Returns the number of elements.
+    kPick,  // Returns `integer` random elements. A negative count allows repetitions.
+    kPage,  // Scans from `cursor`. Returns the next cursor and about `integer` elements.
+    kRange,  // Takes a SortedRange and returns the members in it.
+    kRangeCount,  // Takes a SortedRange and counts the members in it.
+    kRank,  // Returns a member's rank, counted from the highest if `cursor` is 1.
+    // List reads. As in Redis, negative indexes count from the tail.
+    kListRange,  // LRANGE. Returns the elements from index `integer` to index `cursor`.
+    kListFind,  // LPOS. Takes the element, COUNT and MAXLEN, with RANK in `integer`.
+    kListEnd,  // Returns the element at the ListEnd given by `cursor`.
+    // Stream reads (see stream_requests.h). Ids are encoded by bytes_of(), and a negative result is
+    // a `StreamFlaw`. Group requests start with the key, which is used only in replies.
+    kEntries = 13,  // Returns the entries between two ids, at most `integer` unless that is 0.
+    kExistence,  // Checks that the stream exists, and also the group if one is given.
+    /// XINFO. Returns the metadata, the groups, the first `integer` entries (all if 0) and the
+    /// last.
+    kStreamParts,
+    kPendingEntries,  // XPENDING. Takes the key, the group and an optional PendingRange.
+    kGeoSearch = 24,  // Takes a GeoSearch. See `tell_places()`.
     // Writes.
-    kPut = 32,          // name, and of a hash value, ...; `integer`: how many are new
-    kPutIfAbsent,       // name, value; `applied`
-    kRemove,            // names; `integer`: how many there were; has_value: none is left
-    kIncrement,         // name; `integer`: by how much, and the result
-    kIncrementByFloat,  // name, amount as text; `value`: the result
-    kTake,              // as kPick, and removes them
-    kReplace,           // as kPut, and nothing else is left, of whatever type; `integer`: how many
-    kAddScored,         // score, member, ...: add_scored()
-    kTakeRange,         // as kRange, and removes them; `integer`: how many
-    kPutVersion,        // name, value; takes the place of what the operation's context covers
-    kRemoveVersion,     // name; removes that (DPUT and DDEL of a field). Each goes alone
-    // Writes of lists. `integer` answers how long the list is, where nothing else is said.
-    kPush,   // elements, one after the other; `cursor`: push_flag
-    kPop,    // `integer` elements from the end `cursor` on; `integer`: how many there were before
-    kSetAt,  // element, at place `integer`; not `applied` where there is none
-    kInsertAt,     // pivot, element; `cursor`: ListEnd of the pivot's side, and 32 bits by chance
-                   // above
-                   // it; `integer`: -1 where there is no pivot
-    kRemoveEqual,  // element; `integer` of them, below 0 from the end on, 0: all; and how many
-    kTrim,         // leaves those from place `integer` to `cursor`
-    // To streams.
-    kAddEntry = 50,   // id, StreamTrim, fields as items: the id
-    kTrimEntries,     // StreamTrim: how many went
-    kRemoveEntries,   // ids: how many there were
-    kSetLastId,       // StreamFiguresGiven
-    kCreateGroup,     // key, group, last id; `integer`: entries read
-    kSetGroupId,      // the same
-    kDestroyGroup,    // key, group
-    kCreateConsumer,  // key, group, consumer
-    kDeleteConsumer,  // key, group, consumer: how many entries it had pending
-    kReadGroup,       // key, group, consumer, and an id for what is pending above it: as kEntries
-    kAcknowledge,     // key, group, ids: how many were pending
-    kClaim,           // key, group, consumer, StreamClaim, ids: as kEntries
-    kClaimNext,       // the same without ids: where to go on, entries, ids of those that are gone
-    // Of a HyperLogLog. `integer`: 1 where it counts more than before, or a HyperLogLogFlaw.
-    kAddHashed = 70,  // what is to be counted
-    kMergeHashed,     // payloads of others
+    kPut = 32,  // Sets the given elements and returns how many are new.
+    kPutIfAbsent,  // HSETNX. Takes a name and a value.
+    /// Removes the named elements and returns how many existed. `has_value` is set if none remain.
+    kRemove,
+    kIncrement,  // HINCRBY. Adds `integer` to the named field and returns the sum.
+    kIncrementByFloat,  // HINCRBYFLOAT. Takes a name and an increment as text.
+    kTake,  // SPOP. Removes and returns `integer` random elements.
+    kReplace,  // Replaces the key, whatever its type, with the given elements.
+    kAddScored,  // ZADD. Takes score-member pairs. See add_scored().
+    kTakeRange,  // Removes and returns the members in a SortedRange.
+    /// DPUT FIELD. Takes a name and a value, and replaces the versions that the context covers.
+    kPutVersion,
+    kRemoveVersion,  // DDEL FIELD. Removes the versions that the context covers.
+    // List writes. They return the new length unless noted otherwise.
+    kPush,  // Pushes the arguments in order. `cursor` holds push_flag bits.
+    kPop,  // Pops `integer` elements from the ListEnd in `cursor`, and also returns the old length.
+    kSetAt,  // LSET at index `integer`. `applied` is false if it is out of range.
+    /// LINSERT. Takes the pivot and the element. Bit 0 of `cursor` means AFTER, and the next 32
+    /// bits are random. Returns -1 if the pivot is not found.
+    kInsertAt,
+    kRemoveEqual,  // LREM with the count in `integer`. Returns the number removed.
+    kTrim,  // LTRIM. Keeps the elements from index `integer` to index `cursor`.
+    // Stream writes.
+    kAddEntry = 50,  // XADD. Takes an id, a StreamTrim and the fields. Returns the id.
+    kTrimEntries,  // XTRIM. Takes a StreamTrim and returns the number removed.
+    kRemoveEntries,  // XDEL. Takes ids and returns the number removed.
+    kSetLastId,  // XSETID. Takes a `StreamFiguresGiven`.
+    kCreateGroup,  // Takes the key, group and last id, with ENTRIESREAD in `integer`.
+    kSetGroupId,  // XGROUP SETID. Takes the same arguments as kCreateGroup.
+    kDestroyGroup,  // Takes the key and group.
+    kCreateConsumer,  // Takes the key, group and consumer.
+    kDeleteConsumer,  // Takes the key, group and consumer. Returns its pending count.
+    kReadGroup,  // XREADGROUP. Takes the key, group, consumer and an id unless it is ">".
+    kAcknowledge,  // XACK. Takes the key, group and ids. Returns how many were pending.
+    kClaim,  // XCLAIM. Takes the key, group, consumer, a StreamClaim and ids.
+    /// XAUTOCLAIM. Takes kClaim's arguments without ids. Returns a cursor, entries and deleted ids.
+    kClaimNext,
+    // HyperLogLog writes. They return 1 if the key changed, 0 if not, or a `HyperLogLogFlaw`.
+    kAddHashed = 70,  // PFADD. Takes the elements to count.
+    kMergeHashed,  // PFMERGE. Takes the encoded source HyperLogLogs.
   };
   What what = What::kAll;
-  uint8_t type = kTypeHash;  // of kPutVersion, kRemoveVersion: kTypeString, that of the key
+  /// The expected type. For DPUT and DDEL, kTypeString means whichever type the key has.
+  uint8_t type = kTypeHash;
   int64_t integer = 0;
-  uint64_t cursor = 0;  // kPage; of kPick and kTake the number from which chance grows; options
+  uint64_t cursor = 0;  // A scan cursor, random seed, index or option bits, depending on `what`.
   std::vector<std::string_view> arguments = {};
 
   bool writes() const { return what >= What::kPut; }
-  /// It names versions of a field, as DPUT and DDEL do.
+  /// Returns whether the request is a DPUT or DDEL on a field.
   static bool is_of_versions(What what) {
     return what == What::kPutVersion || what == What::kRemoveVersion;
   }
 };
 
-/// Requests as an operation's value carries them. Decoding is false for anything malformed, and
-/// the arguments then borrow `bytes`.
+/// These convert a request to and from Operation::value. Decoding returns false for malformed
+/// input. The decoded arguments point into `bytes`.
 [[nodiscard]] std::string encode_request(const ElementRequest& request);
 [[nodiscard]] bool decode_request(std::string_view bytes, ElementRequest* request);
-/// Whether a read's value is such a request, and no question about a string.
+/// Returns whether the bytes encode an ElementRequest instead of a `StringQuestion`.
 [[nodiscard]] bool is_element_request(std::string_view bytes);
-/// The type that it is meant for; kTypeString where it is none.
+/// Returns the type that an encoded request expects, or kTypeString if it is no ElementRequest.
 [[nodiscard]] uint8_t type_of_request(std::string_view bytes);
 
-/// What is known of a write by a look at its first bytes.
+/// The header fields of an encoded write request, which can be read without decoding its arguments.
 struct ElementWriteHead {
   ElementRequest::What what = ElementRequest::What::kPut;
   uint8_t type = kTypeHash;
   uint64_t cursor = 0;
   uint32_t arguments = 0;
 
-  /// Its outcome contains a context, so no other write may share its dot.
+  /// Whether the write needs a dot of its own, because its reply contains a causal context.
   bool goes_alone() const { return ElementRequest::is_of_versions(what); }
 };
-/// Nothing where the operation is no write of elements.
+/// Returns the request header, or nullopt if the operation is not a collection write.
 [[nodiscard]] std::optional<ElementWriteHead> element_write_of(const Operation& operation);
 
-/// Whether it is a read that searches for places.
+/// Returns whether the operation is a geospatial search.
 [[nodiscard]] bool is_place_search(const Operation& operation);
 
-/// What DPUT and DDEL of a field answer: the context given, and the dot of what was written. Leaves
-/// the outcome of any other operation as it is.
+/// Sets the reply context of a DPUT or DDEL on a field: the client's context plus the dot of the
+/// write. Does nothing for other operations.
 void tell_context_of_field(const Operation& operation, Outcome* outcome);
 
-/// Items of an answer, each of them bytes or missing.
+/// Encodes a list of reply items, each of which is a byte string or missing (nil).
 class ItemWriter {
  public:
   void add(std::string_view item);
   void add_missing();
   size_t size() const { return bytes_.size(); }
   std::string_view bytes() const { return bytes_; }
-  /// Owned; nothing is left here.
+  /// Returns the encoded items as an owned value and empties the writer.
   Value take() { return Value::taken(std::exchange(bytes_, {})); }
 
  private:
@@ -136,9 +140,9 @@ class ItemWriter {
 class ItemReader {
  public:
   explicit ItemReader(std::string_view bytes) : rest_(bytes) {}
-  /// Items that are left. 0 also where the rest is malformed.
+  /// Returns the number of remaining items, or 0 if they are malformed.
   size_t count() const;
-  /// Nothing where the item is missing. There must be one.
+  /// Returns the next item, or nullopt for a nil item. At least one item must remain.
   std::optional<std::string_view> next();
 
  private:

@@ -13,11 +13,11 @@ namespace kindred {
 
 namespace {
 
-/// A field's length lies in one byte before it, or, behind this one, in four.
+/// A field name has a one-byte length prefix. This value means that a four-byte length follows.
 constexpr uint8_t kLongName = 0xff;
-/// A sorted set's score lies before the member.
+/// A sorted set element stores its score before the member name.
 constexpr size_t kScoreBytes = sizeof(double);
-/// So few names are compared one by one.
+/// Up to this many names are searched linearly.
 constexpr size_t kFewNames = 4;
 
 template <typename Predicate>
@@ -26,7 +26,7 @@ void erase_siblings(State& state, Predicate predicate) {
                        state.siblings.end());
 }
 
-/// Looks names up among those of a request, sorted where they are many.
+/// An index of the names in a request.
 class Names {
  public:
   static constexpr size_t kNone = SIZE_MAX;
@@ -40,7 +40,7 @@ class Names {
     }
   }
 
-  /// The last place that it has in the request.
+  /// Returns the index of the name's last occurrence in the request, or kNone.
   size_t find(std::string_view name) const {
     if (places_.size() > kFewNames) {
       const auto behind = std::upper_bound(places_.begin(), places_.end(), std::pair(name, kNone));
@@ -60,7 +60,7 @@ class Names {
   std::vector<std::pair<std::string_view, size_t>> places_;
 };
 
-/// Tells names apart that are surely different, by a few bits of each.
+/// A counting hash filter that cheaply identifies names that occur only once.
 class NameFilter {
  public:
   explicit NameFilter(size_t names) : seen_(names * kBytesAName + 1) {}
@@ -69,7 +69,7 @@ class NameFilter {
     uint8_t& seen = seen_[place_of(name)];
     seen = static_cast<uint8_t>(std::min(seen + 1, 2));
   }
-  /// No other name that was added looks like it.
+  /// Returns true if the name was certainly added only once.
   bool is_alone(std::string_view name) const { return seen_[place_of(name)] == 1; }
 
  private:
@@ -88,7 +88,7 @@ class NameFilter {
 
 }  // namespace
 
-/// FNV-1a, and its end mixed.
+/// FNV-1a with a final mixing step.
 uint64_t walk_place(std::string_view name) {
   uint64_t hash = 0xcbf29ce484222325ULL;
   for (const char byte : name) {
@@ -127,7 +127,7 @@ Element element_of(const Sibling& sibling) {
 Sibling new_element(uint8_t type, const Element& element) {
   Sibling sibling;
   sibling.type = type;
-  sibling.is_register = true;  // a SET above it ends it
+  sibling.is_register = true;  // A later SET replaces the element.
   if (type == kTypeSet) {
     sibling.value = Value::copied(element.name);
     return sibling;
@@ -240,7 +240,7 @@ std::vector<Element> Elements::all() const {
   if (unsure.empty()) [[likely]] {
     return elements;
   }
-  const Names places(unsure);  // the last one of a name is the newest
+  const Names places(unsure);  // The last occurrence of a name is its newest version.
   size_t place = 0;
   elements.erase(std::remove_if(elements.begin(), elements.end(),
                                 [&](const Element& element) {
@@ -320,7 +320,8 @@ void set_end(State* state, uint64_t end_ms, uint64_t now_ms) {
     end.type = kTypeEnd;
     end.is_register = true;
     end.expire_at_ms = end_ms;
-    // First: the last one that is new has the dot that the client is told.
+    // Insert at the front, because the last new sibling gets the dot that is returned to the
+    // client.
     state->siblings.insert(state->siblings.begin(), end);
   }
 }

@@ -11,52 +11,52 @@
 
 namespace kindred {
 
-/// A HyperLogLog (hyperloglog.h): a collection that is shown as a string. Several versions of it
-/// count together.
+/// The type tag of a HyperLogLog. Clients see a string, but concurrent versions are combined like
+/// the elements of a collection.
 inline constexpr uint8_t kTypeHyperLogLog = 5;
 
-/// A part of a collection: a hash's field and its value, a set's member or a list's element, whose
-/// value is empty, or a sorted set's member and its score (sorted_set.h). Borrows the bytes of the
-/// version that holds it.
+/// One element of a collection: a hash field and its value, a sorted set member and its score, or a
+/// set or list element with an empty value. The views point into the sibling that stores it.
 struct Element {
   std::string_view name;
   std::string_view value;
 };
 
-/// Whether elements of the type have a value beside their name.
+/// Returns whether elements of this type have a value in addition to their name.
 constexpr bool has_values(uint8_t type) {
   return type != kTypeSet && type != kTypeList;
 }
 
-/// Where an element lies in the walk of HSCAN, SSCAN and ZSCAN: 52 bits, as clients keep cursors in
-/// floating point numbers.
+/// Returns the hash that orders an element in HSCAN, SSCAN and ZSCAN. It has 52 bits, because some
+/// clients store cursors as doubles.
 [[nodiscard]] uint64_t walk_place(std::string_view name);
 
-/// An element as a version of its key holds it.
+/// Decodes the element stored in a sibling.
 [[nodiscard]] Element element_of(const Sibling& sibling);
-/// A new one, which has no dot yet.
+/// Encodes an element as a new sibling, which has no dot yet.
 [[nodiscard]] Sibling new_element(uint8_t type, const Element& element);
 
-/// A collection as if it were one version: its type, when it ends, when it was last written, no
-/// value. A HyperLogLog is a string with one. Of several types in one key (two sides of a cut wrote
-/// them) the lowest number shows, and any of them hides a string. Nothing where no element lives.
+/// Summarizes a collection as one sibling with its type, expiry time and newest dot, or returns
+/// nullopt if it has no live elements. Only a HyperLogLog has a value, and it appears as a string.
+/// If concurrent writes left several types in the key, the collection type with the lowest tag
+/// wins.
 [[nodiscard]] std::optional<Sibling> collection_of(const State& state, uint64_t now_ms);
-/// Whether there is one.
+/// Returns whether the key has any live collection elements.
 [[nodiscard]] bool is_collection(const State& state, uint64_t now_ms);
 
-/// Reads the living elements of one type in a key. Where two places wrote one name at once, the
-/// newest counts. Any names take a time that grows no faster than N log N.
+/// Reads a key's live elements of one type. If a name has concurrent versions, the newest wins.
+/// Operations take O(N log N) even for adversarial names.
 class Elements {
  public:
-  /// The state outlives this.
+  /// `state` must outlive this object.
   Elements(const State& state, uint8_t type, uint64_t now_ms)
       : state_(state), type_(type), now_ms_(now_ms), lifetimes_(state) {}
 
   [[nodiscard]] std::optional<Element> find(std::string_view name) const;
-  /// Of each name, in their order.
+  /// Looks up several names and returns the results in the same order.
   [[nodiscard]] std::vector<std::optional<Element>> find(
       std::span<const std::string_view> names) const;
-  /// Each name once; of a list all elements in their order.
+  /// Returns one element per name or, for a list, all elements in list order.
   [[nodiscard]] std::vector<Element> all() const;
   [[nodiscard]] size_t size() const { return all().size(); }
 
@@ -71,22 +71,22 @@ class Elements {
   Lifetimes lifetimes_;
 };
 
-// Changes. New elements have no dot.
+// The following functions modify a state. The caller assigns dots to new elements afterwards.
 
-/// Writes the elements; of a name that comes twice the last one counts. Returns how many are new.
+/// Writes the elements and returns how many are new. If a name is repeated, the last one wins.
 size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms);
-/// Returns how many of the names there were.
+/// Removes the named elements and returns how many existed.
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms);
-/// DEL: all that is seen. What died with an end that has come stays, and so does that end: copies
-/// that lack it may hold more of that life.
+/// Implements DEL by removing all live siblings. Expired elements and their TTL marker stay,
+/// because other replicas may hold more elements that the marker must expire.
 void remove_living(State* state, uint64_t now_ms);
-/// Takes off what died with an end that has come, and that end. For who knows from a quorum that it
-/// has.
+/// Removes expired elements and elapsed TTL markers. The state must reflect a quorum, so that the
+/// expiry is certain.
 void drop_dead_elements(State* state, uint64_t now_ms);
-/// Leaves versions of a string alone.
+/// Removes all collection elements and TTL markers, keeping only string versions.
 void drop_elements(State* state);
-/// Moves the end that is to come; 0: there is none any more.
+/// Sets a collection's expiry time by replacing its pending TTL marker. 0 removes the TTL.
 void set_end(State* state, uint64_t end_ms, uint64_t now_ms);
 
 }  // namespace kindred

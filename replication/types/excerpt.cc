@@ -20,11 +20,11 @@ using What = ElementRequest::What;
 
 constexpr size_t kByChanceMax = 1024;
 
-/// Members of a sorted set side by side.
+/// A range of consecutive ranks in an ordered collection.
 struct Ranks {
-  size_t first = 0;  // from the lowest on
+  size_t first = 0;  // The lowest rank in the range.
   size_t count = 0;
-  bool is_reversed = false;  // told from the highest on
+  bool is_reversed = false;  // Whether to return the elements in descending order.
 };
 
 size_t rank_of_score(const Collection& all, double score, bool is_behind) {
@@ -48,7 +48,8 @@ double score_at(const Collection& all, size_t rank) {
   return score_of(element_of(*all.by_place().at(rank)).value);
 }
 
-/// Nothing where the order does not tell: by names among members of several scores.
+/// Converts a range to ranks. Returns nullopt for a lexicographic range if the scores differ,
+/// because the matching members need not be consecutive.
 std::optional<Ranks> find_ranks(const Collection& all, const SortedRange& range) {
   const size_t size = all.by_place().size();
   Ranks ranks;
@@ -154,7 +155,7 @@ std::optional<Outcome> excerpt_rank(const Collection& all, const ElementRequest&
   return outcome;
 }
 
-/// Of a list: LRANGE.
+/// Executes LRANGE.
 std::optional<Outcome> excerpt_places(const Collection& all, const ElementRequest& request) {
   if (!all.is_plain()) {
     return std::nullopt;
@@ -200,7 +201,8 @@ std::optional<Outcome> excerpt_for_request(const Collection& all, const ElementR
   return run_read(request, excerpt.state(), now_ms, limits);
 }
 
-/// DGET; see read_collection(). Its client's context is made of the head alone, so that must fit.
+/// Executes DGET; see read_collection(). The client's context is built from the version vector
+/// alone, so this gives up if the vector does not fit in a client context.
 std::optional<Outcome> read_versions(const Collection& all, std::string_view question,
                                      uint64_t now_ms) {
   ElementRequest request;
@@ -236,7 +238,7 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
 
 bool Excerpt::add(const Operation& operation) {
   if (operation.modification != Modification::kElements) {
-    // Of a collection they need to know that it is there, and its end.
+    // Other operations depend only on the collection's existence and TTL.
     return true;
   }
   ElementRequest request;
@@ -325,7 +327,7 @@ bool Excerpt::add_equal(const ElementRequest& request) {
   return true;
 }
 
-/// All versions of every `stride`th argument from the `first` on.
+/// Selects all versions of the names in arguments `first`, `first + stride`, and so on.
 bool Excerpt::add_names(const ElementRequest& request, size_t first, size_t stride) {
   for (size_t i = first; i < request.arguments.size(); i += stride) {
     add_name(request.arguments[i]);
@@ -365,8 +367,8 @@ bool Excerpt::add_by_chance(const ElementRequest& request) {
   return true;
 }
 
-/// The page, with all that lie in the place of its last one, and one more: that says that there are
-/// others.
+/// Selects one scan page, including all elements with the same hash as its last one, plus one more
+/// element that provides the next cursor.
 bool Excerpt::add_page(const ElementRequest& request) {
   if (all_.count() <= kPackedElementsMax) {
     return false;
@@ -375,7 +377,7 @@ bool Excerpt::add_page(const ElementRequest& request) {
       [&request](uint64_t place, const Sibling&) { return place < request.cursor; });
   const auto wanted = static_cast<size_t>(std::max<int64_t>(request.integer, 1));
   size_t names = 0;
-  uint64_t last_place = 0;  // of the page
+  uint64_t last_place = 0;  // The hash of the page's last element.
   std::string_view name;
   all_.by_name().visit(first, [&](const Sibling& element) {
     const std::string_view its = element_of(element).name;
@@ -469,7 +471,7 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
   Outcome outcome;
   if (all.has_ended(now_ms)) {
     if (!all.is_over(now_ms)) {
-      return std::nullopt;  // some live, others don't
+      return std::nullopt;  // Only some of the elements have expired.
     }
     outcome.state = all.head();
     answer_read(flags, question, now_ms, &outcome);

@@ -15,26 +15,27 @@
 
 namespace kindred {
 
-/// The part of a large collection that one request needs. Given this part and a summary of the rest
-/// (Beside), the request has the same result as on the full collection.
+/// The subset of a large collection that one request needs. Given this subset and a summary of the
+/// rest (`Beside`), the request has the same result as on the full collection.
 class Excerpt {
  public:
-  /// No end of the collection may have come. It outlives this, and does not change meanwhile.
+  /// The collection must have no elapsed TTL, and must outlive this object without changing.
   explicit Excerpt(const Collection& all) : all_(all) {}
 
-  /// Selects the elements that the request needs. Returns false if it needs the full collection.
-  /// An excerpt takes at most one request.
+  /// Selects the elements that the request needs. Returns false if it needs the full collection. At
+  /// most one request may be added.
   [[nodiscard]] bool add(const Operation& operation);
   [[nodiscard]] bool add(const ElementRequest& request);
 
-  /// A write of it follows: begins to bring near what that will change.
+  /// Prefetches the index nodes that a write to the selected elements will modify.
   void prefetch() const;
-  /// With the collection's context, floor and ends. Values are shared.
+  /// Returns the selected elements with the collection's version metadata and TTL markers. Values
+  /// are shared, not copied.
   [[nodiscard]] State state() const;
   [[nodiscard]] Beside beside() const;
 
  private:
-  /// Of a part that is larger than one in so many elements, a look at all costs no more.
+  /// If a request needs more than 1/kPartMax of the elements, using all of them is just as cheap.
   static constexpr size_t kPartMax = 8;
 
   [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
@@ -47,7 +48,7 @@ class Excerpt {
   void add_name(std::string_view name);
   std::vector<const Sibling*> chosen() const;
 
-  // stream_excerpt.cc
+  // Element selection for streams.
   [[nodiscard]] bool add_of_stream(const ElementRequest& request);
   [[nodiscard]] bool add_trimmed(std::string_view trim, bool adds_entry);
   [[nodiscard]] bool add_entries(const ElementRequest& request);
@@ -55,15 +56,16 @@ class Excerpt {
   size_t rank_of(const StreamId& id, bool is_behind) const;
 
   const Collection& all_;
-  std::vector<const Sibling*> named_;  // some may be there twice
-  size_t first_ = 0;                   // so many from each end of the order
+  std::vector<const Sibling*> named_;  // Individually selected elements. May have duplicates.
+  size_t first_ = 0;  // The number of elements selected from the head; `last_` is for the tail.
   size_t last_ = 0;
 };
 
-/// A read as answer_read() answers it. Nothing where it takes all of the collection's state.
-/// With kWantState the question may say that a part will do: the versions of some names (kFind), or
-/// of none (kCount). The state then has one more element, which shows the type; `is_answered` is
-/// set, and `integer` is the number of all elements.
+/// Answers a read like answer_read(), or returns nullopt if it needs the collection's full state.
+///
+/// With kWantState, the query may ask only for the versions of some names (kFind) or of none
+/// (kCount). The returned state then also has the newest element, which shows the type. In that
+/// case `is_answered` is set and `integer` is the total number of elements.
 [[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                                      std::string_view question, uint64_t now_ms);
 

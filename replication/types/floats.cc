@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-/// Longest text that is tried as a number (Redis: MAX_LONG_DOUBLE_CHARS).
+/// The maximum length of a number's text (compare MAX_LONG_DOUBLE_CHARS in Redis).
 constexpr size_t kNumberTextMax = 255;
 
 }  // namespace

@@ -6,10 +6,10 @@
 
 namespace kindred {
 
-/// A number as Redis reads it for INCRBYFLOAT and HINCRBYFLOAT. False for anything else.
+/// Parses a number by the rules of Redis's INCRBYFLOAT. Returns false if the text is invalid.
 [[nodiscard]] bool parse_long_double(std::string_view text, long double* number);
 
-/// Redis's form: 17 decimals, trailing zeros and dot cut.
+/// Formats a number as Redis does, with 17 decimals and no trailing zeros or decimal point.
 [[nodiscard]] std::string format_long_double(long double number);
 
 inline bool is_finite(long double number) {

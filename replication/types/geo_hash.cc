@@ -4,18 +4,18 @@
 #include <cmath>
 #include <string_view>
 
-// Redis's scores, distances and texts come out to the last digit, so the operations of each
-// computation and their order are those of Redis 7.0.
+// The floating-point operations follow the same order as in Redis 7.0, so that scores, distances
+// and geohash strings match to the last digit.
 
 namespace kindred {
 
 namespace {
 
-constexpr double kPoleLatitude = 90;  // where the grid of geohash.org ends
+constexpr double kPoleLatitude = 90;  // Standard geohashes extend to the poles.
 constexpr std::string_view kTextDigits = "0123456789bcdefghjkmnpqrstuvwxyz";
-constexpr size_t kTextDigitsKnown = 10;  // of 5 bits each; an 11th would need more than 52
+constexpr size_t kTextDigitsKnown = 10;  // The number of full 5-bit digits in a 52-bit score.
 
-/// Puts a zero before each bit.
+/// Moves bit i to bit 2i, for interleaving.
 uint64_t spread(uint32_t bits) {
   uint64_t wide = bits;
   wide = (wide | wide << 16) & 0x0000ffff0000ffffULL;
@@ -25,7 +25,7 @@ uint64_t spread(uint32_t bits) {
   return (wide | wide << 1) & 0x5555555555555555ULL;
 }
 
-/// Takes every other bit, from the lowest on.
+/// Extracts the even bits, which reverses spread().
 uint32_t gather(uint64_t wide) {
   wide &= 0x5555555555555555ULL;
   wide = (wide | wide >> 1) & 0x3333333333333333ULL;
@@ -39,8 +39,8 @@ uint64_t cell_number_of(const GeoCell& cell) {
   return spread(cell.north) | spread(cell.east) << 1;
 }
 
-/// Scores that no place has are read as a 64-bit processor of today turns them into an integer:
-/// ZADD may have written them.
+/// Converts a score to geohash bits. ZADD can store out-of-range scores, which are converted as an
+/// x86-64 cast would, but without undefined behaviour.
 uint64_t bits_of(double score) {
   constexpr double kHalf = 0x1p63;
   constexpr uint64_t kHighBit = uint64_t{1} << 63;
@@ -84,7 +84,8 @@ GeoBounds bounds_of(const GeoCell& cell) {
 
 GeoCell neighbour_of(const GeoCell& cell, int north, int east) {
   const uint32_t mask = (uint32_t{1} << cell.bits) - 1;
-  // The northern and the eastern edge of the map lie in a cell of their own behind the last one.
+  // Points exactly on the north or east limit lie one cell beyond the grid, so a coordinate wraps
+  // only if it moves.
   const auto moved = [mask](uint32_t place, int by) {
     return by == 0 ? place : (place + static_cast<uint32_t>(by)) & mask;
   };

@@ -12,9 +12,9 @@ namespace {
 
 enum SearchFlag : uint8_t { kAroundMember = 1, kIsCircle = 2, kIsAny = 4 };
 
-constexpr double kMapHalfM = 20037726.37;  // half the width of the map at the equator
+constexpr double kMapHalfM = 20037726.37;  // Half the length of the equator, in metres.
 
-/// How fine a grid may be whose cell around the centre, with its neighbours, covers such a radius.
+/// Estimates the finest grid precision at which a cell and its neighbours cover the radius.
 unsigned bits_for(double radius_m, double latitude) {
   if (radius_m == 0) {
     return kGeoBits;
@@ -30,7 +30,7 @@ unsigned bits_for(double radius_m, double latitude) {
   return static_cast<unsigned>(std::clamp(bits, 1, static_cast<int>(kGeoBits)));
 }
 
-/// What surely holds the circle or box.
+/// Returns a bounding box of the search area.
 GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
   const double half_height_m = search.unit_m * search.radius.value_or(search.height / 2);
   const double half_width_m = search.unit_m * search.radius.value_or(search.width / 2);
@@ -43,7 +43,7 @@ GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
           {center.longitude + across, center.latitude + up}};
 }
 
-/// The scores of the cells that may hold what is looked for, the middle one first.
+/// The score ranges of the grid cells that may contain matches, starting with the centre cell.
 class SearchedCells {
  public:
   static constexpr size_t kNone = SIZE_MAX;
@@ -74,7 +74,7 @@ class SearchedCells {
     }
   }
 
-  /// Which of them a score lies in.
+  /// Returns the index of the range that contains the score, or kNone.
   size_t find(double score) const {
     for (size_t i = 0; i < ranges_.size(); ++i) {
       if (score >= ranges_[i].first && score < ranges_[i].end) {
@@ -92,7 +92,7 @@ class SearchedCells {
   static constexpr Direction kAround[] = {{0, 0}, {1, 0},  {-1, 0}, {0, 1},  {0, -1},
                                           {1, 1}, {1, -1}, {-1, 1}, {-1, -1}};
 
-  /// Whether the cell and those around it hold all that is wanted.
+  /// Returns whether the cell and its neighbours cover the bounding box.
   static bool covers(const GeoCell& cell, const GeoBounds& wanted) {
     return bounds_of(neighbour_of(cell, 1, 0)).high.latitude >= wanted.high.latitude &&
            bounds_of(neighbour_of(cell, -1, 0)).low.latitude <= wanted.low.latitude &&
@@ -103,7 +103,7 @@ class SearchedCells {
   std::vector<GeoScores> ranges_;
 };
 
-/// Its distance, where the point lies within the circle or box.
+/// Returns the point's distance from the centre, or nullopt if it is outside the search area.
 std::optional<double> distance_within(const GeoSearch& search, const GeoPoint& center,
                                       const GeoPoint& point) {
   if (search.radius) {

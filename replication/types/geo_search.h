@@ -14,40 +14,40 @@
 
 namespace kindred {
 
-/// What GEOSEARCH and GEORADIUS look for in a sorted set of places.
+/// The parameters of GEOSEARCH and GEORADIUS.
 struct GeoSearch {
   enum class Order : uint8_t { kNone, kNearest, kFarthest };
 
-  /// Where it looks: around a member, or a point.
+  /// The member at the centre of the search. If unset, `center` is used.
   std::optional<std::string_view> member;
   GeoPoint center;
-  /// Within what, in units of so many metres: a circle, or, where there is no radius, a box.
+  /// The search radius. If unset, the area is a box. All lengths are in units of `unit_m` metres.
   std::optional<double> radius;
   double width = 0;
   double height = 0;
   double unit_m = 1;
   Order order = Order::kNone;
-  int64_t count = 0;    // at most so many; 0: all
-  bool is_any = false;  // the first ones found, not the nearest or farthest
+  int64_t count = 0;  // The maximum number of results, or 0 for no limit.
+  bool is_any = false;  // The ANY option, which keeps the first `count` matches found.
 };
 
-/// Searches as a request's argument carries them. Decoding is false for anything malformed; the
-/// member then borrows `bytes`.
+/// These convert a search to and from a request argument. Decoding returns false for malformed
+/// input. The decoded `member` points into `bytes`.
 [[nodiscard]] std::string encode_search(const GeoSearch& search);
 [[nodiscard]] bool decode_search(std::string_view bytes, GeoSearch* search);
 
 struct GeoMatch {
-  Element element;  // its value is the score
+  Element element;  // The member and its score.
   double distance_m = 0;
 };
 
-/// Members within the search's circle or box around `center`, in the order that it asks for.
-/// Without one: cell by cell, as Redis goes through them.
+/// Returns the members within the search area around `center`, in the requested order. Unsorted
+/// results come in the order in which Redis visits the grid cells.
 [[nodiscard]] std::vector<GeoMatch> find_places(const GeoSearch& search, const GeoPoint& center,
                                                 const std::vector<Element>& members);
 
-/// kGeoSearch. The answer's items: name, score, distance in the search's unit (as score_bytes()),
-/// of each. `integer`: how many, or kNoSuchMember.
+/// The result of a search whose centre member does not exist. Otherwise `tell_places()` returns the
+/// number of matches, and for each its name, score and distance (encoded by score_bytes()).
 inline constexpr int64_t kNoSuchMember = -1;
 [[nodiscard]] Outcome tell_places(const ElementRequest& request, const State& state,
                                   uint64_t now_ms);

@@ -14,8 +14,8 @@ namespace kindred {
 
 namespace {
 
-// Redis's payload: "HYLL", the encoding, three zeros, the count that was told last (8 bytes,
-// little-endian; the highest bit is set where it holds no more), the registers.
+// The Redis format is "HYLL", an encoding byte, three zero bytes, the cached count and the
+// registers. The count has 8 little-endian bytes, and its top bit is set if it is stale.
 constexpr std::string_view kHyperLogLogMagic = "HYLL";
 constexpr size_t kEncodingAt = 4;
 constexpr size_t kCountAt = 8;
@@ -29,19 +29,19 @@ constexpr unsigned kRunBits = 64 - kIndexBits;
 constexpr unsigned kRegisterBits = 6;
 constexpr size_t kDenseBytes = HyperLogLog::kRegisters * kRegisterBits / 8;
 
-// Runs of the sparse encoding, each of a length and a value:
-// 00llllll            l + 1 registers of 0
-// 01llllll llllllll   the same, up to 16,384
-// 1vvvvvll            l + 1 registers of v + 1
+// The sparse encoding has three kinds of runs:
+// - 00llllll is l + 1 zero registers.
+// - 01llllll llllllll is l + 1 zero registers, up to 16,384.
+// - 1vvvvvll is l + 1 registers with the value v + 1.
 constexpr uint8_t kLongZeros = 0x40;
 constexpr uint8_t kValues = 0x80;
 constexpr size_t kZerosMax = 64;
 constexpr size_t kValuesMax = 4;
 constexpr uint8_t kSparseValueMax = 32;
-/// Longer ones become dense (Redis: hll-sparse-max-bytes).
+/// Larger values use the dense encoding (hll-sparse-max-bytes in Redis).
 constexpr size_t kSparseBytesMax = 3000;
 
-/// MurmurHash64A (Austin Appleby, public domain), as Redis seeds it.
+/// MurmurHash64A (Austin Appleby, public domain) with the seed that Redis uses.
 uint64_t hash_of(std::string_view bytes) {
   constexpr uint64_t kSeed = 0xadc83b19ULL;
   constexpr uint64_t kFactor = 0xc6a4a7935bd1e995ULL;
@@ -85,8 +85,8 @@ void put_run(std::string* bytes, uint8_t value, size_t length) {
   }
 }
 
-// The estimator of O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches"
-// (arXiv:1702.01284), algorithm 6 and the functions that it names so.
+// sigma() and tau() are from algorithm 6 of O. Ertl, "New cardinality estimation algorithms for
+// HyperLogLog sketches" (arXiv:1702.01284).
 
 double sigma(double x) {
   if (x == 1) {
@@ -118,7 +118,7 @@ double tau(double x) {
   return sum / 3;
 }
 
-/// Whether a version is one of a HyperLogLog, and lives.
+/// A predicate that matches the live siblings that hold a HyperLogLog.
 class Counted {
  public:
   Counted(const State& state, uint64_t now_ms) : lifetimes_(state), now_ms_(now_ms) {}
@@ -201,7 +201,7 @@ bool HyperLogLog::merge_sparse(std::string_view runs) {
   return index == kRegisters;
 }
 
-/// Four registers in three bytes, from the lowest bits on.
+/// The dense encoding packs four registers into three bytes, least significant bits first.
 void HyperLogLog::merge_dense(std::string_view bytes) {
   is_dense_ = true;
   for (size_t index = 0, at = 0; index < kRegisters; at += 3) {
@@ -232,7 +232,7 @@ std::string HyperLogLog::payload() const {
   return bytes.empty() ? dense_payload() : bytes;
 }
 
-/// Empty where it would be too long, or a register is too high for it.
+/// Returns an empty string if the sparse encoding would be too long or cannot represent a register.
 std::string HyperLogLog::sparse_payload() const {
   std::string bytes = head(kSparse);
   for (size_t index = 0; index < kRegisters;) {
@@ -289,7 +289,8 @@ Value shown_hyperloglog(const State& state, uint64_t now_ms) {
   HyperLogLog all;
   for (const Sibling& sibling : state.siblings) {
     if (is_counted(sibling)) {
-      static_cast<void>(all.merge(sibling.value.bytes()));  // what is corrupted counts as it can
+      // A corrupt version contributes the registers that can be decoded.
+      static_cast<void>(all.merge(sibling.value.bytes()));
     }
   }
   return Value::copied(all.payload());
@@ -298,7 +299,7 @@ Value shown_hyperloglog(const State& state, uint64_t now_ms) {
 Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t now_ms) {
   const Counted is_counted(*state, now_ms);
   HyperLogLog log;
-  bool rises = true;  // a new one is a change, even without elements
+  bool rises = true;  // Creating the key counts as a change, even without elements.
   uint64_t string_end_ms = 0;
   for (const Sibling& sibling : state->siblings) {
     if (!is_counted(sibling)) {
@@ -332,7 +333,7 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
   }
   Sibling& written = state->siblings.emplace_back();
   written.type = kTypeHyperLogLog;
-  written.is_register = true;  // a SET above it ends it
+  written.is_register = true;  // A later SET replaces this version.
   written.value = Value::copied(payload);
   outcome.integer = 1;
   outcome.applied = true;

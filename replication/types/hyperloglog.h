@@ -13,31 +13,31 @@
 
 namespace kindred {
 
-/// Why a string is no HyperLogLog that can be counted: what stands in place of a count.
+/// Error codes that are returned in place of a HyperLogLog count.
 enum HyperLogLogFlaw : int64_t {
-  kNoHyperLogLog = -1,  // some other string
-  kCorrupted = -2,      // it begins like one
+  kNoHyperLogLog = -1,  // The string is not a HyperLogLog.
+  kCorrupted = -2,  // The header is valid, but the registers are not.
 };
 
-/// Counts distinct elements, about, in 16,384 registers (Flajolet et al. 2007). Each holds the most
-/// that any element brought there, so those of two sides of a cut join by maximum. Payloads are
-/// Redis's, and so are hash and estimate: counts are the same, and keys can be moved in and out.
+/// Estimates the number of distinct elements with 16,384 registers (Flajolet et al. 2007).
+/// Concurrent versions merge by taking the maximum of each register. The encoding, hash function
+/// and estimator are those of Redis, so counts match and values can be exchanged with Redis.
 class HyperLogLog {
  public:
   static constexpr size_t kRegisters = 16'384;
 
-  /// Whether a string has the head and the size of a payload; its registers may still be corrupted.
+  /// Returns whether a string has a valid HyperLogLog header and size. Registers are not checked.
   [[nodiscard]] static bool is_payload(std::string_view bytes);
 
   [[nodiscard]] static bool is_dense_payload(std::string_view bytes);
 
-  /// True where a register rises.
+  /// Adds an element and returns whether a register changed.
   bool add(std::string_view element);
-  /// Takes the higher of each two registers. False, with some of them taken, where it is corrupted.
+  /// Merges an encoded HyperLogLog. Returns false if it is corrupt, possibly after a partial merge.
   [[nodiscard]] bool merge(std::string_view payload);
 
   [[nodiscard]] uint64_t count() const;
-  /// Sparse, a list of runs, as long as that is short and no payload that came in was dense.
+  /// Returns the Redis encoding. It is sparse if that is short and no merged input was dense.
   [[nodiscard]] std::string payload() const;
 
   const std::array<uint8_t, kRegisters>& registers() const { return registers_; }
@@ -52,14 +52,14 @@ class HyperLogLog {
   bool is_dense_ = false;
 };
 
-/// How many a payload has counted, or a HyperLogLogFlaw.
+/// Returns the estimated cardinality of an encoded HyperLogLog, or a `HyperLogLogFlaw`.
 [[nodiscard]] int64_t count_of_hyperloglog(std::string_view payload);
 
-/// What a key's versions of a HyperLogLog come to, strings with such payloads among them. `state`
-/// has one of kTypeHyperLogLog that lives.
+/// Returns the union of a key's live HyperLogLog versions, including strings in that format.
+/// `state` must have a live sibling of type kTypeHyperLogLog.
 [[nodiscard]] Value shown_hyperloglog(const State& state, uint64_t now_ms);
 
-/// kAddHashed, kMergeHashed: PFADD, PFMERGE. The key shows a string or nothing.
+/// Executes PFADD or PFMERGE. The key must be missing or appear to clients as a string.
 [[nodiscard]] Outcome write_hyperloglog(const ElementRequest& request, State* state,
                                         uint64_t now_ms);
 

@@ -7,7 +7,7 @@
 
 namespace kindred {
 
-/// Strict decimal as Redis reads it: no plus sign, spaces or leading zeros.
+/// Parses a decimal integer as strictly as Redis: no plus sign, spaces or leading zeros.
 inline bool parse_integer(std::string_view text, int64_t* number) {
   if (text.empty() || text.size() > 20) {
     return false;

@@ -17,7 +17,7 @@ namespace kindred {
 namespace {
 
 using What = ElementRequest::What;
-/// Where elements lie among the siblings; see list_order().
+/// Indexes into State::siblings, in list order. See list_order().
 using Order = std::vector<uint32_t>;
 
 Outcome told_items(ItemWriter&& items) {
@@ -42,7 +42,7 @@ Outcome tell_elements(std::span<const uint32_t> meant, const State& state) {
   return told_items(std::move(items));
 }
 
-/// Those from place `first` to `last`, both counted from the end where they are below 0 (LRANGE).
+/// Returns the elements from index `first` to `last`, following the rules of LRANGE.
 std::span<const uint32_t> list_part_of(const Order& order, int64_t first, int64_t last) {
   const auto size = static_cast<int64_t>(order.size());
   first = std::max<int64_t>(first < 0 ? first + size : first, 0);
@@ -52,7 +52,7 @@ std::span<const uint32_t> list_part_of(const Order& order, int64_t first, int64_
                                                  static_cast<size_t>(last - first + 1));
 }
 
-/// So many from an end on, the one that stands there first.
+/// Returns up to `count` elements from one end of the list, in the order they would be popped.
 Order taken_from(const Order& order, ListEnd end, int64_t count) {
   const size_t taken = std::min(order.size(), static_cast<size_t>(std::max<int64_t>(count, 0)));
   const auto wanted = static_cast<std::ptrdiff_t>(taken);
@@ -72,7 +72,7 @@ Outcome tell_end(const ElementRequest& request, const State& state, const Order&
   return tell_elements({&meant, 1}, state);
 }
 
-/// Takes siblings off.
+/// Removes the siblings at these indexes, and any concurrent versions that they hide.
 void remove_from_list(State* state, Order places) {
   add_hidden(*state, &places);
   auto& siblings = state->siblings;
@@ -93,15 +93,15 @@ void remove_from_list(State* state, Order places) {
   siblings.resize(left);
 }
 
-/// How many elements a request adds to those that are there.
+/// Returns the number of elements that a request adds.
 size_t added_by(const ElementRequest& request) {
   return request.what == What::kInsertAt                                 ? 1
          : request.what == What::kPush || request.what == What::kReplace ? request.arguments.size()
                                                                          : 0;
 }
 
-/// Whether the list would have too many elements, or bytes, after the request. What two sides of a
-/// cut made larger can still be changed.
+/// Returns an error if the request would exceed the list's element or byte limit. Removals always
+/// pass, because merging after a network partition can leave a list above the limit.
 OutcomeCode check_list_size(const ElementRequest& request, const State& state, const Order& order,
                             const MutationLimits& limits) {
   const Beside beside = request.what == What::kReplace ? Beside{} : limits.beside;
@@ -164,8 +164,8 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
   return outcome;
 }
 
-/// Puts an element between two neighbours. What stands beside one that was just pushed is pushed
-/// with it, as its dot is not known yet. False: the place would be too long.
+/// Inserts an element between two neighbours. If a neighbour was just pushed and has no dot yet,
+/// the element joins that push. Returns false if the position string would be too long.
 bool insert_between(State* state, uint32_t before, uint32_t behind, std::string_view element,
                     const ElementRequest& request) {
   const auto is_pushed_now = [state](uint32_t place, ListEnd end) {
@@ -185,7 +185,7 @@ bool insert_between(State* state, uint32_t before, uint32_t behind, std::string_
   const auto side = (request.cursor & 1U) == 0 ? ListEnd::kFirst : ListEnd::kLast;
   std::string place =
       place_between(place_of(state->siblings[before]), place_of(state->siblings[behind]), side);
-  // Two that are put here at once, of which one fails, are two places.
+  // A random suffix gives concurrent insertions at the same spot distinct positions.
   put(&place, static_cast<uint32_t>(request.cursor >> 1U));
   if (place.size() > kPlaceBytesMax) {
     return false;
@@ -239,7 +239,7 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
   return outcome;
 }
 
-/// `length`: of the whole list. What is not in `order` stands in the middle, and stays.
+/// Executes LTRIM on a list of `length` elements. `order` may omit middle elements that are kept.
 Outcome trim(const ElementRequest& request, State* state, const Order& order, size_t length) {
   const auto [first, last] = trimmed_off(request, length);
   const size_t left = length - std::min(length, first + last);
@@ -254,7 +254,7 @@ Outcome trim(const ElementRequest& request, State* state, const Order& order, si
   return outcome;
 }
 
-/// How many arguments a request must have at least.
+/// Returns the minimum number of arguments for a kind of request.
 size_t list_arguments_min(What what) {
   switch (what) {
     case What::kInsertAt:
@@ -289,7 +289,7 @@ Outcome find_in_list(const ElementRequest& request, size_t length,
     return failure(OutcomeCode::kStorageFailed);
   }
   const bool is_backwards = request.integer < 0;
-  // Inverted, not negated: the lowest number has no opposite.
+  // Use the bitwise complement, because negating INT64_MIN would overflow.
   uint64_t skipped = static_cast<uint64_t>(is_backwards ? ~request.integer : request.integer - 1);
   const size_t compared =
       compared_max == 0 ? length : std::min(length, static_cast<size_t>(compared_max));

@@ -10,26 +10,26 @@
 
 namespace kindred {
 
-/// Bits of a kPush request's cursor.
+/// The options of a kPush request, stored in its `cursor` field.
 namespace push_flag {
 inline constexpr uint64_t kAtFirst = 1;       // LPUSH
 inline constexpr uint64_t kIfListExists = 2;  // LPUSHX, RPUSHX
 }  // namespace push_flag
 
-/// How many elements LTRIM takes off each end of a list so long; no fewer of a longer one.
+/// The number of elements that LTRIM removes from the head and from the tail of a list.
 struct Trimmed {
   size_t first = 0;
   size_t last = 0;
 };
 [[nodiscard]] Trimmed trimmed_off(const ElementRequest& trim, size_t length);
 
-/// Requests on a list, as run_read() and run_write() in element_commands.h.
+/// These implement run_read() and run_write() of element_commands.h for lists.
 [[nodiscard]] Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
                                 const Beside& beside);
 [[nodiscard]] Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
                                  const MutationLimits& limits);
 
-/// All its elements as if they had just been pushed, to be written to another key.
+/// Rewrites all elements as if they had just been pushed in order, which resets their positions.
 void renew_list(State* state, uint64_t now_ms);
 
 /// Executes LPOS on a list of `length` elements.

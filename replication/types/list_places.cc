@@ -13,15 +13,16 @@ namespace kindred {
 
 namespace {
 
-/// The first byte of an element's value. Of a pushed one it is that of its place, too.
-constexpr uint8_t kPlaced = 0;  // the place's length (1 byte) and the place follow
+/// The first byte of a stored element gives its kind. It also starts a pushed element's position.
+constexpr uint8_t kPlaced = 0;  // Followed by a one-byte length and the position.
 /// Earlier versions wrote this kind during LMOVE. It is read like kPlaced, except that a deadline
 /// (8 bytes), which is ignored, precedes the length.
 constexpr uint8_t kPlacedWithDeadline = 1;
 constexpr uint8_t kPushedFirst = 0x7f;
 constexpr uint8_t kPushedLast = 0x80;
 
-/// The byte above, stamp, actor; for those at the beginning inverted, as the newest stands first.
+/// The position of a pushed element: the kind byte, the timestamp and the actor. The last two are
+/// inverted for LPUSH, so that the newest element sorts first.
 using PushedPlace = std::array<char, 1 + sizeof(Stamp) + sizeof(ActorId)>;
 
 uint8_t kind_of(const Sibling& sibling) {
@@ -45,7 +46,7 @@ PushedPlace pushed_place(const Sibling& sibling) {
   return place;
 }
 
-/// What stands before the place of one that has it beside it.
+/// Returns the size of the header that precedes an explicit position.
 size_t head_bytes(uint8_t kind) {
   return kind == kPlacedWithDeadline ? 2 + sizeof(uint64_t) : 2;
 }
@@ -70,7 +71,7 @@ Sibling pushed_element(ListEnd end, std::string_view bytes) {
   value.append(bytes);
   Sibling sibling;
   sibling.type = kTypeList;
-  sibling.is_register = true;  // a SET above it ends it
+  sibling.is_register = true;  // A later SET replaces the element.
   sibling.value = Value::copied(value);
   return sibling;
 }
@@ -150,7 +151,8 @@ std::string place_between(std::string_view before, std::string_view behind, List
   }
   std::string place(behind.substr(0, i));
   unsigned high = i < behind.size() ? static_cast<uint8_t>(behind[i]) : kDigits;
-  for (; high - low_digit(i) < 2; ++i) {  // nothing fits between: behind what begins as `before`
+  // While no byte value fits between the bounds, copy a byte of `before` and try the next one.
+  for (; high - low_digit(i) < 2; ++i) {
     place.push_back(static_cast<char>(low_digit(i)));
     high = kDigits;
   }
@@ -161,7 +163,7 @@ std::string place_between(std::string_view before, std::string_view behind, List
 std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
   const Lifetimes lifetimes(state);
   const bool may_be_dead = lifetimes.has_ends();
-  std::vector<uint32_t> pushed;  // those at the beginning are turned round below
+  std::vector<uint32_t> pushed;  // Elements pushed to the head, which are reversed below.
   std::vector<uint32_t> last;
   std::vector<std::pair<std::string_view, uint32_t>> placed;
   last.reserve(state.siblings.size());
@@ -200,7 +202,7 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
   for (size_t i = 0; i < placed.size(); ++i) {
     const auto& [place, sibling] = placed[i];
     if (i + 1 < placed.size() && placed[i + 1].first == place) {
-      continue;  // two set one element at once: the newer shows
+      continue;  // Of two concurrent writes to one position, the newer wins.
     }
     const auto to = std::upper_bound(from, pushed.end(), place,
                                      [&state](std::string_view wanted, uint32_t other) {

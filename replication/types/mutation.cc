@@ -33,7 +33,7 @@ bool is_no_string(const Sibling* old) {
   return old != nullptr && old->type != kTypeString;
 }
 
-/// In place of `old`, with its expiry.
+/// Replaces the value of `old` and keeps its TTL.
 Mutation write_bytes(std::string&& bytes, const Sibling* old) {
   return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
@@ -119,8 +119,8 @@ Mutation mutate_set_range(string_change::SetRange range, const Sibling* old,
   return result;
 }
 
-/// SETBIT, BITFIELD: the string grows to hold all that may be written, also where an overflow then
-/// refuses it (Redis: BITFIELD).
+/// Executes SETBIT or BITFIELD. As in Redis, the string grows to fit every write, even one that
+/// then fails with an overflow.
 Mutation mutate_bitfield(string_change::EditBits edit, bool wants_effects, const Sibling* old,
                          const MutationLimits& limits) {
   std::vector<BitfieldOp> ops;
@@ -189,7 +189,7 @@ bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
   return !expire.terms.if_earlier || current == 0 || expire.at_ms < current;
 }
 
-/// EXPIRE and PERSIST, once their terms have said what the `change` is.
+/// Builds the result of EXPIRE or PERSIST after its conditions have determined `change`.
 Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool tells_old,
                        const Sibling* old) {
   if (tells_old && is_no_string(old)) {
@@ -208,7 +208,7 @@ Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool tells_old,
   return result;
 }
 
-/// The arguments of mutate(), for each change of a string.
+/// The visitor that dispatches mutate() on the kind of StringChange.
 struct Mutating {
   using Effect = Mutation::Effect;
 

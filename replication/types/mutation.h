@@ -10,50 +10,48 @@
 
 namespace kindred {
 
-/// The sibling that a plain GET shows: the highest dot among those not expired (resolver `lww`).
-/// Null where none lives. Lives as long as `state`. Of a key with elements: one of these, which
-/// tells no more than that; see collection_of().
+/// Returns the last-write-wins version, which is the unexpired sibling with the highest dot, or
+/// null. The pointer refers into `state`. For a collection it only shows that the key exists; use
+/// collection_of() instead.
 [[nodiscard]] const Sibling* winner(const State& state, uint64_t now_ms);
 
-/// What a read-modify-write makes of a key's state. Pure: the caller stamps and stores.
+/// The computed result of a read-modify-write. The caller assigns its timestamp and stores it.
 struct Mutation {
   enum class Effect : uint8_t {
-    kNothing,       // `outcome` is the answer, nothing is written
-    kRegister,      // one register write of `value` over everything read
-    kDelete,        // a register delete
-    kKeepSiblings,  // every live sibling again, under a new dot, with `expire_at_ms`
-    kElements,      // what `elements` says
+    kNothing,  // Writes nothing.
+    kRegister,  // Replaces all versions that were read with `value`.
+    kDelete,  // Deletes the key.
+    kKeepSiblings,  // Rewrites every live sibling with a new dot and `expire_at_ms`.
+    kElements,  // Applies the collection update in `elements`.
   };
   Effect effect = Effect::kNothing;
   Value value;
   uint64_t expire_at_ms = 0;
   ElementsWrite elements;
-  Outcome outcome;  // what the client is told once the write is through
+  Outcome outcome;  // The reply to send once the write succeeds.
 };
 
-/// Elements of the key beside those of the state that a request is run on, as it needs none of
-/// them.
+/// A summary of the elements that were omitted from a state because the request does not need them.
 struct Beside {
-  size_t count = 0;     // of one type, as a client counts them
-  size_t siblings = 0;  // with hidden versions, and what a stream has beside its entries
+  size_t count = 0;  // The number of omitted elements that a client would count.
+  size_t siblings = 0;  // Also counts hidden versions and stream metadata.
   uint64_t bytes = 0;
   uint8_t type = kTypeString;
 };
 
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
-  size_t siblings_max = SIZE_MAX;  // of one field
+  size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   Beside beside = {};
 };
 
-/// Computes `operation` (kModify, but not kElements) on what was read. `old`: what a client is
-/// shown of `state`, null where nothing lives. What it comes to for a collection is Workspace's.
+/// Computes a kModify operation other than kElements. `old` is the value that a client sees in
+/// `state`, or null if the key does not exist. For a collection, Workspace interprets the result.
 [[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
                               uint64_t now_ms, const MutationLimits& limits);
 
-/// Makes of what was read what is written, under `dot`. `keyspace` may be null. False where there
-/// is no room below the dot: of several versions that get a new expiry each needs a stamp of its
-/// own.
+/// Applies a mutation to `state` under `dot`. `keyspace` may be null. A TTL change needs an unused
+/// timestamp up to `dot` for each live sibling, and returns false if there are too few.
 [[nodiscard]] bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation,
                                   uint64_t now_ms, State* state);
 

@@ -6,23 +6,23 @@
 
 namespace kindred {
 
-/// A snapshot of a large collection with what a batch of leaderless writes has done to it so far.
-/// Each action finds its Excerpt here, whatever came before it. New elements have made-up dots
-/// above all others.
+/// A snapshot of a large collection plus the changes that a batch of leaderless writes has made so
+/// far, so that each write sees the earlier ones. New elements get provisional dots above all
+/// others.
 class Overlay {
  public:
   explicit Overlay(const Collection& all)
       : all_(all), last_read_(all.head().highest_stamp()), last_made_up_(last_read_) {}
 
   const Collection& collection() const { return all_; }
-  /// An action has made `after` of the part `before`. Siblings without a dot are new.
+  /// Records that a write changed the subset `before` into `after`. Siblings without a dot are new.
   void apply(const Siblings& before, const Siblings& after);
 
-  /// What every Excerpt has and what is new, as a Workspace has them: what is new has no dot.
+  /// Returns the TTL markers and the new elements, without their provisional dots.
   [[nodiscard]] Siblings changed() const;
-  /// The same with all other elements.
+  /// Returns all siblings, with the provisional dots cleared.
   [[nodiscard]] Siblings all() const;
-  /// What is gone of the snapshot.
+  /// Returns the dots of the siblings that were removed from the snapshot.
   const std::vector<Dot>& removed() const { return removed_; }
 
  private:

@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
-// How requests and answers lie in an operation's or an outcome's value. Little-endian, as in memory
-// (bitfield.cc asserts the order).
+// Helpers that serialize requests and replies into the `value` field of an Operation or Outcome.
+// Numbers use native byte order, which bitfield.cc asserts to be little-endian.
 
 namespace kindred {
 
@@ -20,8 +20,8 @@ inline void put_bytes(std::string* out, std::string_view bytes) {
   out->append(bytes);
 }
 
-/// Reads what was put; once something is missing, ok() stays false. What it gives borrows the
-/// bytes.
+/// Decodes values written by put() and put_bytes(). After reading past the end, ok() stays false.
+/// Returned views point into the input.
 class Taker {
  public:
   explicit Taker(std::string_view bytes) : rest_(bytes) {}
@@ -50,7 +50,7 @@ class Taker {
   }
   std::string_view take_bytes() { return take_bytes(take<uint32_t>()); }
   std::string_view take_rest() { return take_bytes(rest_.size()); }
-  /// Unless it holds, what was read is malformed.
+  /// Marks the input as malformed unless `holds` is true.
   void expect(bool holds) { ok_ = ok_ && holds; }
   bool ok() const { return ok_; }
   bool at_end() const { return rest_.empty(); }

@@ -13,16 +13,15 @@
 
 namespace kindred {
 
-/// Elements in an order, each found by the order and by its rank, the number of those that stand
-/// before it. A B+ tree with counts: adding, removing and finding one is O(log N).
+/// A counted B+ tree of elements. Insertion, removal and lookup by key or rank take O(log N).
 ///
-/// A copy is O(1). It shares all nodes, and whoever changes one copies it first (path copying:
-/// Driscoll, Sarnak, Sleator, Tarjan 1989). Each copy may be used by a thread of its own.
+/// Copying takes O(1), because nodes are shared and copied on write (path copying: Driscoll,
+/// Sarnak, Sleator and Tarjan 1989). Each copy may be used by a different thread.
 ///
-/// `Order` has `uint64_t key(const Sibling&)`, by which most are told apart without a look at them,
-/// and `bool stands_before(const Sibling&, const Sibling&)` for those of one key. With
-/// `Order::kIsPrimary` the elements are SharedElements, which it holds and sums; else it views
-/// them.
+/// `Order` provides `uint64_t key(const Sibling&)`, a sort key that is cached in the tree, and
+/// `bool stands_before(const Sibling&, const Sibling&)` to break ties. If `Order::kIsPrimary` is
+/// set, the elements must be SharedElements, and the tree owns references to them and keeps
+/// checksums. Otherwise it does not own them.
 template <typename Order>
 class RankedElements {
  public:
@@ -30,7 +29,7 @@ class RankedElements {
 
   size_t size() const { return root_.count; }
 
-  /// In place of what it has.
+  /// Replaces the contents of the tree.
   void assign(const std::vector<const Sibling*>& elements) {
     std::vector<Entry> all;
     all.reserve(elements.size());
@@ -49,7 +48,7 @@ class RankedElements {
     root_ = level.empty() ? Subtree() : std::move(level.front());
   }
 
-  /// It must not be there.
+  /// Inserts an element, which must not be in the tree.
   void insert(const Sibling* element) {
     hold(element);
     if (root_.node == nullptr) {
@@ -61,7 +60,7 @@ class RankedElements {
     }
   }
 
-  /// It must be there.
+  /// Removes an element, which must be in the tree.
   void erase(const Sibling* element) {
     const Entry entry{order_.key(*element), element};
     erase_from(root_, entry, sum_of(entry));
@@ -74,7 +73,7 @@ class RankedElements {
     release(element);
   }
 
-  /// The one of that rank, which must be below size().
+  /// Returns the element at `rank`, which must be below size().
   const Sibling* at(size_t rank) const {
     const Sibling* found = nullptr;
     visit(rank, [&found](const Sibling& element) {
@@ -84,8 +83,8 @@ class RankedElements {
     return found;
   }
 
-  /// How many come before the first one for which `stands_before(key, element)` is false. It must
-  /// be true of some from the first on, and of no other.
+  /// Counts the leading elements for which `stands_before(key, element)` is true. As with
+  /// std::partition_point, the predicate must hold for a prefix only.
   template <typename StandsBefore>
   size_t count_before(StandsBefore stands_before) const {
     const auto is_before = [&](const Entry& entry) {
@@ -110,14 +109,14 @@ class RankedElements {
     return count + static_cast<size_t>(place - entries.begin());
   }
 
-  /// Calls `visit(element)` for those that have that key, and looks at no other.
+  /// Calls `visit(element)` for each element with this sort key.
   template <typename Visit>
   void visit_key(uint64_t key, Visit visit) const {
     if (size() > 0 && key <= root_.last.key) {
       visit_key_in(root_, key, visit);
     }
   }
-  /// Begins to bring the leaf of that key near, and does not wait for it.
+  /// Prefetches the leaf that would contain this sort key.
   void prefetch(uint64_t key) const {
     for (const Subtree* tree = &root_; tree->count > Leaf::kItemsMax && key <= tree->last.key;) {
       tree = &*std::ranges::find_if(items<Branch>(*tree),
@@ -125,10 +124,10 @@ class RankedElements {
       bring_near(*tree);
     }
   }
-  /// Null where there is none.
+  /// Returns the last element, or null if the tree is empty.
   const Sibling* last() const { return root_.last.element; }
 
-  /// The sum of digest_of() the dots of those before that rank. Only with `Order::kIsPrimary`.
+  /// Returns the sum of the dot digests of the first `rank` elements. Requires `Order::kIsPrimary`.
   uint64_t sum_before(size_t rank) const {
     if (rank >= size()) {
       return root_.sum;
@@ -147,7 +146,7 @@ class RankedElements {
     return sum;
   }
 
-  /// Calls `visit(element)` for those from that rank on, until it returns false.
+  /// Calls `visit(element)` for each element from `from_rank` on, until it returns false.
   template <typename Visit>
   void visit(size_t from_rank, Visit visit) const {
     if (from_rank < size()) {
@@ -178,7 +177,7 @@ class RankedElements {
     std::atomic<uint32_t> holders{0};
     const bool is_leaf;
   };
-  /// A node, which is never empty between calls, and what its parent knows of it.
+  /// A node with the summary that its parent caches. Nodes are never empty between operations.
   struct Subtree {
     Entry last;
     size_t count = 0;
@@ -218,20 +217,20 @@ class RankedElements {
     return a.key != b.key ? a.key < b.key
                           : a.element != b.element && order_.stands_before(*a.element, *b.element);
   }
-  /// A binary search would wait for memory at each of its probes.
+  /// Prefetches a node, so that a binary search does not miss the cache on every probe.
   static void bring_near(const Subtree& tree) {
     constexpr size_t kLineBytes = 64;
     for (size_t at = 0; at < std::min(sizeof(Leaf), sizeof(Branch)); at += kLineBytes) {
       __builtin_prefetch(reinterpret_cast<const char*>(tree.node.get()) + at);
     }
-    asm volatile("");  // or GCC drops the calls of functions that do no more than this
+    asm volatile("");  // Keeps GCC from removing calls to functions that only prefetch.
   }
 
   template <typename Kind>
   static const auto& items(const Subtree& tree) {
     return static_cast<const Kind&>(*tree.node).items;
   }
-  /// The same, to be changed: no other tree has the node then.
+  /// Returns a node's items for modification, after copying the node if another tree shares it.
   template <typename Kind>
   static auto& own_items(Subtree& tree) {
     if (tree.node->holders.load(std::memory_order_acquire) > 1) {
@@ -256,7 +255,7 @@ class RankedElements {
     own_items<Branch>(branch).push_back(std::move(child));
   }
 
-  /// Nodes that have these items, and some room.
+  /// Packs the items into new nodes, leaving some free space in each.
   template <typename Kind, typename Item>
   static std::vector<Subtree> grouped(std::vector<Item> all) {
     std::vector<Subtree> level;
@@ -269,8 +268,8 @@ class RankedElements {
     return level;
   }
 
-  /// Takes the upper part off a node that is full; else nothing. Where elements come in their order
-  /// the lower part stays nearly full.
+  /// Splits a full node and returns its upper part, or returns an empty subtree if it is not full.
+  /// When appending, the lower part is left nearly full.
   template <typename Kind>
   static Subtree split_if_full(Subtree& tree, bool is_appending) {
     Subtree upper;
@@ -293,7 +292,7 @@ class RankedElements {
     return std::partition_point(entries.begin(), entries.end(),
                                 [&](const Entry& one) { return precedes(one, entry); });
   }
-  /// The first that does not end before the entry, or the last.
+  /// Returns the child in which the entry belongs.
   auto child_for(auto& children, const Entry& entry) const {
     auto child = children.begin();
     while (child + 1 != children.end() && precedes(child->last, entry)) {
@@ -302,7 +301,8 @@ class RankedElements {
     return child;
   }
 
-  /// Returns what was split off, if anything. `is_last`: no node of its level stands behind it.
+  /// Returns the new sibling node if `tree` was split. `is_last` marks the rightmost node of a
+  /// level.
   Subtree insert_into(Subtree& tree, const Entry& entry, bool is_last) const {
     tree.count += 1;
     tree.sum += sum_of(entry);
@@ -320,7 +320,7 @@ class RankedElements {
     return split_if_full<Branch>(tree, is_last);
   }
 
-  /// Moves all of `upper` into its neighbour, where both together are no more than half full.
+  /// Merges `upper` into `lower` if the result is at most half full, and returns whether it did.
   template <typename Kind>
   static bool join_if_few(Subtree& lower, Subtree& upper) {
     if (items<Kind>(lower).size() + items<Kind>(upper).size() > Kind::kItemsMax / 2) {
@@ -362,7 +362,7 @@ class RankedElements {
                               : items<Branch>(tree).size() < Branch::kItemsMax / 2;
   }
 
-  /// `tree` does not end before the key.
+  /// Requires `key <= tree.last.key`.
   template <typename Visit>
   static void visit_key_in(const Subtree& tree, uint64_t key, Visit& visit) {
     bring_near(tree);
@@ -370,7 +370,7 @@ class RankedElements {
       const auto& entries = items<Leaf>(tree);
       for (auto entry = std::ranges::lower_bound(entries, key, {}, &Entry::key);
            entry != entries.end() && entry->key == key; ++entry) {
-        __builtin_prefetch(entry->element + 1);  // its value, as a rule
+        __builtin_prefetch(entry->element + 1);  // The value usually follows the element.
         visit(*entry->element);
       }
       return;
@@ -385,7 +385,7 @@ class RankedElements {
     }
   }
 
-  /// False where `visit` was.
+  /// Returns false if `visit` stopped the traversal.
   template <typename Visit>
   static bool visit_in(const Subtree& tree, size_t rank, Visit& visit) {
     if (tree.node->is_leaf) {

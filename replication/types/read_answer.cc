@@ -13,7 +13,7 @@ namespace kindred {
 
 namespace {
 
-/// Takes in the answer, but keeps what was read.
+/// Moves `answer` into `outcome`, but keeps the state and quorum information of the read.
 void take_answer(Outcome answer, Outcome* outcome) {
   answer.state = std::move(outcome->state);
   answer.strict = outcome->strict;
@@ -91,7 +91,7 @@ void answer_read(uint16_t flags, std::string_view question, uint64_t now_ms, Out
     }
   }
   if (collection) {
-    State shown_alone;  // gives back the room of the elements
+    State shown_alone;  // Swapping with a new state frees the elements' memory.
     shown_alone.siblings.push_back(*collection);
     std::swap(state.siblings, shown_alone.siblings);
   } else if (has_elements(state)) {

@@ -54,7 +54,8 @@ ReadConflict tell_read(const ReadQuestion& question, const Resolve& resolvers, O
 }
 
 bool is_slow_to_tell(const ReadQuestion& question, const State& state) {
-  // Work aside is waited for by its bytes. Very many elements take much longer than those tell.
+  // The timeout for background work is based on its size in bytes, which would be too short for a
+  // state with very many elements.
   constexpr size_t kMany = 4096;
   if (state.siblings.size() > kMany || value_bytes(state) < kAsideBytesMin) {
     return false;

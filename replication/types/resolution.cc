@@ -58,7 +58,7 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
     return;
   }
   made_.dot = shown_->dot;
-  made_.expire_at_ms = expire_at_ms;  // what is made of them lives as long as the last of them
+  made_.expire_at_ms = expire_at_ms;  // The merged value expires with its last input.
   made_.value = Value::copied(resolved);
   if (KINDRED_BUG(resolver_ignored)) {
     return;

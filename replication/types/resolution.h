@@ -14,19 +14,19 @@
 
 namespace kindred {
 
-/// As ShardPorts::resolve().
+/// A callback that merges conflicting values. See ShardPorts::resolve().
 using Resolve =
     std::function<bool(std::string_view resolver, const KeyRef& key,
                        std::span<const std::string_view> values, std::string* resolved)>;
 
-/// By a ShardPorts, or whatever has its resolve(). That outlives the result.
+/// Wraps an object with a resolve() method, such as ShardPorts. The object must outlive the result.
 template <typename Resolvers>
 Resolve resolve_by(Resolvers& resolvers) {
   return [&resolvers](auto&&... arguments) { return resolvers.resolve(arguments...); };
 }
 
-/// The one value that a client is shown of a key's state: a string by its keyspace's resolver, or
-/// a collection as one version (collection_of()). Lives no longer than the state.
+/// Resolves a key's state to the single value that a client sees: a string chosen by the keyspace's
+/// resolver, or the summary of a collection (see collection_of()). It must not outlive the state.
 class Resolution {
  public:
   /// `keyspace` may be null.
@@ -38,17 +38,19 @@ class Resolution {
   Resolution(const Resolution&) = delete;
   Resolution& operator=(const Resolution&) = delete;
 
-  /// Null where no version lives. Where nothing made a value of several: the newest.
+  /// Returns the resolved value, the newest version if no resolver applied, or null if none is
+  /// live.
   const Sibling* shown() const { return shown_; }
-  /// For a Workspace: a single string also where it has expired, as a lock is not free at once.
+  /// Like shown(), but also returns a single expired string. SET NX needs it, because a lock stays
+  /// taken until it has expired by every node's clock.
   const Sibling* shown_or_expired(const State& state) const {
     return state.siblings.size() == 1 && !has_elements(state) ? &state.siblings.front() : shown_;
   }
-  /// shown() is no version by itself: a resolver made it of several, or it stands for elements.
+  /// Whether shown() is a resolver's output or a collection summary instead of a stored version.
   bool is_made() const { return shown_ == &made_; }
-  /// Several live that hold different values, and it is left to the application which counts.
+  /// Whether the key has conflicting values that the application must resolve.
   bool is_open() const { return is_open_; }
-  /// Versions that are not expired.
+  /// Returns the number of unexpired versions.
   size_t living() const { return living_; }
 
  private:

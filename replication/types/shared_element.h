@@ -9,13 +9,12 @@
 
 namespace kindred {
 
-/// An element that a collection and its snapshots share. It never changes. Any thread.
-///
-/// With a short value it lies in that value's block, just before the bytes: so there is one
-/// allocation, and whoever looks at it waits for memory once.
+/// An immutable, reference-counted element that a collection shares with its snapshots. A short
+/// value is stored directly after the element, which saves an allocation and a cache miss.
+/// Thread-safe.
 class SharedElement : public Sibling {
  public:
-  /// A copy that owns its value. It goes with the last release(), so somebody has to hold() it.
+  /// Copies a sibling and its value. The reference count starts at 0, so the caller must hold() it.
   static const Sibling* make(const Sibling& sibling) {
     const std::string_view bytes = sibling.value.bytes();
     if (!lies_with_value(sibling)) {
@@ -31,7 +30,7 @@ class SharedElement : public Sibling {
         SharedElement(sibling, Value::shared(std::move(block), {value, bytes.size()}));
   }
 
-  /// Both only of what make() gave.
+  /// hold() and release() adjust the reference count. They accept only pointers from make().
   static void hold(const Sibling* element) {
     static_cast<const SharedElement*>(element)->holders_.fetch_add(1, std::memory_order_relaxed);
   }

@@ -54,7 +54,7 @@ bool is_meant(const SortedRange& range, const Element& element) {
          (range.is_high_open ? score < range.high : score <= range.high);
 }
 
-/// A part of the list by places; `count` negative: up to its end.
+/// Returns up to `count` elements from index `first`, or all the rest if `count` is negative.
 std::vector<Element> part_of(const std::vector<Element>& all, int64_t first, int64_t count) {
   const auto size = static_cast<int64_t>(all.size());
   if (first < 0 || first >= size || count == 0) {
@@ -68,7 +68,7 @@ std::vector<Element> part_of(const std::vector<Element>& all, int64_t first, int
 
 std::string score_bytes(double score) {
   std::string bytes;
-  put(&bytes, score == 0 ? 0.0 : score);  // there is one zero
+  put(&bytes, score == 0 ? 0.0 : score);  // Normalizes negative zero.
   return bytes;
 }
 
@@ -147,7 +147,7 @@ Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms)
   for (size_t i = 1; i < request.arguments.size(); i += 2) {
     names.push_back(request.arguments[i]);
   }
-  std::map<std::string_view, double> scores;  // as they are after each member of the command
+  std::map<std::string_view, double> scores;  // Running scores, because a member may repeat.
   const auto held = Elements(*state, kTypeSortedSet, now_ms).find(names);
   for (size_t i = 0; i < names.size(); ++i) {
     if (held[i]) {

@@ -12,61 +12,61 @@
 
 namespace kindred {
 
-/// A member's score as its element's value holds it: eight bytes, little-endian.
+/// Encodes a score as an element value: a little-endian double.
 [[nodiscard]] std::string score_bytes(double score);
-/// 0 where it is not one.
+/// Decodes a score. Returns 0 if the value is too short or NaN.
 [[nodiscard]] double score_of(std::string_view value);
 [[nodiscard]] bool is_score(std::string_view value);
 
-/// Members that a command means, in the order of their scores, those of one score in that of their
-/// bytes.
+/// A range of sorted set members, selected by rank, by score or lexicographically.
 struct SortedRange {
   enum class By : uint8_t { kRank, kScore, kName };
-  /// Of kName: the text after [ or (, or all names, on that side.
+  /// One bound of a lexicographic range, as in ZRANGEBYLEX.
   struct NameBound {
     std::string_view name;
-    bool is_open = false;     // the name itself is not meant
-    bool is_lowest = false;   // "-": below all names
-    bool is_highest = false;  // "+": above all
+    bool is_open = false;  // Whether the bound is exclusive.
+    bool is_lowest = false;  // The bound "-", which is below all names.
+    bool is_highest = false;  // The bound "+", which is above all names.
   };
   By by = By::kRank;
-  bool is_reversed = false;  // from the highest on, ranks counted from there too
-  int64_t first = 0;         // kRank; negative ones count from the end
+  bool is_reversed = false;  // Whether results and ranks start from the highest member.
+  int64_t first = 0;  // The bounds for kRank. Negative ranks count from the end.
   int64_t last = -1;
-  double low = 0;  // kScore
+  double low = 0;  // The bounds for kScore.
   double high = 0;
   bool is_low_open = false;
   bool is_high_open = false;
-  NameBound from;  // kName
+  NameBound from;  // The bounds for kName.
   NameBound to;
-  int64_t skipped = 0;  // LIMIT; negative: nothing is meant
-  int64_t count = -1;   // negative: all
+  int64_t skipped = 0;  // The LIMIT offset. A negative offset selects nothing.
+  int64_t count = -1;  // The LIMIT count. A negative count means no limit.
 };
 
-/// Ranges as a request's argument carries them. Decoding is false for anything malformed; names
-/// then borrow `bytes`.
+/// These convert a range to and from a request argument. Decoding returns false for malformed
+/// input. The decoded names point into `bytes`.
 [[nodiscard]] std::string encode_range(const SortedRange& range);
 [[nodiscard]] bool decode_range(std::string_view bytes, SortedRange* range);
 
-/// All members in their order.
+/// Returns all live members, sorted by score and then by name.
 [[nodiscard]] std::vector<Element> sorted_members(const State& state, uint64_t now_ms);
-/// Those of them that the range means, in its order.
+/// Returns the members of `sorted` that the range selects, in the range's direction.
 [[nodiscard]] std::vector<Element> members_in(const SortedRange& range,
                                               std::vector<Element> sorted);
 
-/// Bits of a kAddScored request's cursor: ZADD's options.
+/// The options of ZADD, stored in the `cursor` field of a kAddScored request.
 namespace score_flag {
 inline constexpr uint64_t kIfAbsent = 1;       // NX
 inline constexpr uint64_t kIfPresent = 2;      // XX
 inline constexpr uint64_t kIfGreater = 4;      // GT
 inline constexpr uint64_t kIfLess = 8;         // LT
 inline constexpr uint64_t kCountChanged = 16;  // CH
-inline constexpr uint64_t kIncrement = 32;     // INCR: has_value and the new score, or neither
-/// Set where owners are missing: others may have removed a member meanwhile, and it shall stay.
+inline constexpr uint64_t kIncrement = 32;  // INCR, which returns the new score.
+/// Rewrites members even if their score is unchanged. It is set for writes without a quorum, so
+/// that the member survives a removal on an unreachable replica.
 inline constexpr uint64_t kUnchangedToo = 64;
 }  // namespace score_flag
 
-/// ZADD, ZINCRBY (kAddScored: score, member, ...).
+/// Executes ZADD or ZINCRBY. The arguments are score-member pairs.
 [[nodiscard]] Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms);
 
 }  // namespace kindred

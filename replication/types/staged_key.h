@@ -16,9 +16,10 @@ namespace kindred {
 struct StagingContext {
   MutationTime time{0};
   MutationLimits limits;
-  const Keyspace* keyspace = nullptr;         // of the key; may be null
-  const Resolve* resolve = nullptr;           // must be set
-  size_t large_elements_min = kManyElements;  // from this size on, a key is held as a Collection
+  const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
+  const Resolve* resolve = nullptr;  // Must not be null.
+  /// A key with at least this many elements is held as a Collection.
+  size_t large_elements_min = kManyElements;
   /// New versions get dots of this actor, above `stamp_above` and above all that the key holds.
   ActorId actor = 0;
   Stamp stamp_above = 0;
@@ -47,14 +48,14 @@ class StagedKey {
   /// The version fingerprint for WATCH; see witness().
   [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
 
-  /// What a replica that holds `base` must merge to hold this version. All writes since `base` are
-  /// `actor`'s, and there is at least one. The result is a delta if the key is a collection that
+  /// Returns the update that brings a replica from `base` to this version. There must be at least
+  /// one write since `base`, all by `actor`. The result is a delta if the key is a collection that
   /// keeps enough elements of `base` and a delta can express the new context. Otherwise it is the
   /// full state.
   [[nodiscard]] StagedEffect effect_since(const StagedKey& base, ActorId actor) const;
   [[nodiscard]] State full_state() const;
 
-  /// The context and the floor. The siblings are included unless is_large().
+  /// Returns the version metadata (context and floor), with the siblings unless is_large().
   const State& head() const;
   bool is_large() const { return large_ != nullptr; }
   /// The latest expiry time of a version or a collection that is not after `now_ms`, or 0.
@@ -69,7 +70,7 @@ class StagedKey {
   /// Siblings are ranked by their dots.
   const Sibling& sibling_at(size_t rank) const;
 
-  // staged_write.cc
+  // The write operations, implemented in staged_write.cc.
   Outcome write(const Operation& operation, const StagingContext& context);
   Outcome write_small(const Operation& operation, const StagingContext& context);
   Outcome write_large(const Operation& operation, const StagingContext& context);

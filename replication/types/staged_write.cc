@@ -111,7 +111,7 @@ Mutation compute_write(const Operation& operation, const State& state, const Bes
   }
   if (acquires_lock(operation) && operation.expire_at_ms != 0 &&
       operation.expire_at_ms <= time.now_ms) {
-    return {};  // the lock expired before its client could hold it
+    return {};  // The lock expired before its client could hold it.
   }
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
                       time, default_ttl_ms(context), Sight::kQuorum, beside);
@@ -200,7 +200,8 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
     auto copy = std::make_shared<State>();
     copy->context = head().context;
     copy->floor = head().floor;
-    if (mutation.effect != Mutation::Effect::kElements) {  // which brings all siblings itself
+    // A kElements mutation already contains all siblings, so they need not be copied.
+    if (mutation.effect != Mutation::Effect::kElements) {
       copy->siblings = head().siblings;
     }
     small_ = std::move(copy);

@@ -12,13 +12,13 @@ namespace kindred {
 
 namespace {
 
-/// What an element is: the first byte of its name. The rest of the name, and the value:
+/// The kind of a stream element, stored in the first byte of its name.
 enum class Kind : uint8_t {
-  kFigures = 1,  // nothing; last id, entries added, highest deleted id
-  kEntry,        // id; its fields
-  kGroup,        // name; last id, entries read
-  kConsumer,     // group, name; when it was seen
-  kPending,      // group, id; when it was delivered, how often, consumer
+  kFigures = 1,  // Holds the last id, the number of entries added and the highest deleted id.
+  kEntry,  // Named by id. Holds the entry's fields.
+  kGroup,  // Named by group. Holds the last delivered id and the number of entries read.
+  kConsumer,  // Named by group and consumer. Holds the last-seen time.
+  kPending,  // Named by group and id. Holds the delivery time, delivery count and consumer.
 };
 
 std::string element_name_of(Kind kind) {
@@ -31,7 +31,7 @@ std::string name_in_group(Kind kind, std::string_view group) {
   return name;
 }
 
-/// Of those with one id the last stays.
+/// Sorts by id and keeps only the last of any duplicates.
 template <typename Part>
 void put_in_order(std::vector<Part>& parts) {
   const auto is_not_below = [](const Part& a, const Part& b) { return a.id >= b.id; };
@@ -182,7 +182,7 @@ bool StreamReader::add(const Element& element) {
     return true;
   }
   if (kind == Kind::kFigures) {
-    // Where two places wrote them at once, no id may come again.
+    // Take the maximum of concurrent versions, so that no id is ever reused.
     StreamFigures& figures = stream_.figures;
     figures.last_id = std::max(figures.last_id, value.take<StreamId>());
     figures.entries_added = std::max(figures.entries_added, value.take<uint64_t>());
@@ -232,7 +232,7 @@ Stream StreamReader::finish() {
     figures.last_id = std::max(figures.last_id, stream_.entries.back().id);
     figures.entries_added = std::max(figures.entries_added, stream_.length);
   }
-  // A write of unknown outcome may show after its group was destroyed.
+  // Ignore leftovers of destroyed groups, which a write that timed out can add later.
   std::erase_if(stream_.groups, [](const auto& group) { return !group.second.is_there; });
   for (auto& [name, group] : stream_.groups) {
     put_in_order(group.pending);
@@ -343,7 +343,7 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
            is_removed(element_of(sibling));
   };
   auto& siblings = state->siblings;
-  // Reading needs room, too: else a full stream could never be worked off.
+  // Group operations get a higher limit, because consuming a full stream adds pending entries.
   const bool adds_entries = std::any_of(put_.begin(), put_.end(), [](const Part& part) {
     return static_cast<Kind>(part.name.front()) == Kind::kEntry;
   });

@@ -14,13 +14,12 @@
 #include "replication/types/elements.h"
 #include "replication/types/mutation.h"
 
-// A stream's elements are its entries, its groups, their consumers, what these have still to
-// acknowledge, and figures that outlive the entries. The first byte of an element's name says which
-// of these it is (stream.cc).
+// A stream is stored as a collection with one element for each entry, group, consumer and pending
+// entry, and one for its metadata. The first byte of an element's name gives its kind.
 
 namespace kindred {
 
-/// An entry's place in its stream: a time, and a number within it.
+/// A stream entry id: a time in milliseconds and a sequence number.
 struct StreamId {
   uint64_t ms = 0;
   uint64_t sequence = 0;
@@ -30,39 +29,39 @@ struct StreamId {
 };
 inline constexpr StreamId kHighestStreamId{UINT64_MAX, UINT64_MAX};
 
-/// The one above; nothing above the highest.
+/// Returns the next id, or nullopt for the highest id.
 [[nodiscard]] std::optional<StreamId> id_after(const StreamId& id);
-/// The one below; nothing below 0-0.
+/// Returns the previous id, or nullopt for 0-0.
 [[nodiscard]] std::optional<StreamId> id_before(const StreamId& id);
-/// "1526919030474-55".
+/// Formats an id as Redis does, for example "1526919030474-55".
 [[nodiscard]] std::string text_of(const StreamId& id);
-/// Ids as arguments and answers carry them. The bytes borrow the id.
+/// Returns the binary form used in requests and replies, as a view into `id`.
 [[nodiscard]] std::string_view bytes_of(const StreamId& id);
 [[nodiscard]] std::optional<StreamId> id_from(std::string_view bytes);
 
-/// Of an element of a stream that is an entry; nothing of others.
+/// Returns the id of a stream entry, or nullopt if the element is of another kind.
 [[nodiscard]] std::optional<StreamId> entry_id(const Element& element);
-/// The names of a stream's elements.
+/// These build the internal names of a stream's elements.
 [[nodiscard]] std::string figures_name();
 [[nodiscard]] std::string entry_name(const StreamId& id);
 [[nodiscard]] std::string group_name(std::string_view group);
 [[nodiscard]] std::string consumer_name(std::string_view group, std::string_view consumer);
 [[nodiscard]] std::string pending_name(std::string_view group, const StreamId& id);
-/// Of an element that is a group: up to where it has read.
+/// Returns the last delivered id stored in a group element.
 [[nodiscard]] StreamId last_delivered(const Element& group);
 
 struct StreamEntry {
   StreamId id;
-  std::string_view fields;  // each name and value an item (ItemReader)
+  std::string_view fields;  // Alternating names and values, encoded by ItemWriter.
 };
 
 struct StreamFigures {
-  StreamId last_id;  // of all that were ever added
+  StreamId last_id;  // The highest id ever added.
   uint64_t entries_added = 0;
-  StreamId max_deleted_id;  // by XDEL
+  StreamId max_deleted_id;  // The highest id removed by XDEL.
 };
 
-/// Delivered to a consumer, and not acknowledged.
+/// An entry that was delivered to a consumer but not yet acknowledged.
 struct PendingEntry {
   StreamId id;
   std::string_view consumer;
@@ -73,42 +72,42 @@ struct PendingEntry {
 struct StreamGroup {
   static constexpr int64_t kUnknown = -1;
 
-  bool is_there = false;  // else only parts of it are left
-  StreamId last_id;       // delivered
+  bool is_there = false;  // False if only orphaned consumers or pending entries remain.
+  StreamId last_id;  // The last delivered id.
   int64_t entries_read = kUnknown;
-  std::map<std::string_view, uint64_t> consumers;  // and when they were last seen
-  std::vector<PendingEntry> pending;               // by id
+  std::map<std::string_view, uint64_t> consumers;  // Maps names to last-seen times.
+  std::vector<PendingEntry> pending;  // Sorted by id.
 };
 
-/// A stream as its elements tell it. Borrows their bytes.
+/// A stream decoded from its elements. Its views point into those elements.
 struct Stream {
   bool exists = false;
   StreamFigures figures;
   uint64_t length = 0;
-  std::vector<StreamEntry> entries;  // by id
+  std::vector<StreamEntry> entries;  // Sorted by id.
   std::map<std::string_view, StreamGroup> groups;
 
   StreamId first_id() const { return entries.empty() ? StreamId{} : entries.front().id; }
-  /// Null where there is none.
+  /// Returns null if the group does not exist.
   const StreamGroup* find_group(std::string_view name) const;
-  /// The place of the first entry that is not below the id.
+  /// Returns the index of the first entry at or after `id`.
   size_t place_of(const StreamId& id) const;
   const StreamEntry* find_entry(const StreamId& id) const;
-  /// How many entries were added up to this one, where that can be told, else kUnknown.
+  /// Returns how many entries were ever added up to `id`, or kUnknown if that cannot be determined.
   int64_t entries_up_to(const StreamId& id) const;
   /// Whether XDEL may have left a gap behind the id.
   bool has_gap_after(const StreamId& id) const;
-  /// How many entries the group has still to read; nothing where that can't be told.
+  /// Returns how many entries the group has yet to read, or nullopt if that is unknown.
   std::optional<int64_t> lag_of(const StreamGroup& group) const;
 };
 
-/// Puts a stream together out of its elements, the older one of a name first.
+/// Assembles a Stream from its elements. Versions of the same element must be added oldest first.
 class StreamReader {
  public:
   enum class Parts : uint8_t { kEntries, kAll };
 
   explicit StreamReader(Parts parts) : parts_(parts) {}
-  /// False where it is no element of a stream.
+  /// Returns false if the element is malformed.
   bool add(const Element& element);
   [[nodiscard]] Stream finish();
 
@@ -123,26 +122,27 @@ class StreamReader {
 
 [[nodiscard]] Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts);
 
-/// What a command changes of a stream, carried out in one pass.
+/// Collects a command's changes to a stream and applies them in one pass.
 class StreamChange {
  public:
   void put_figures(const StreamFigures& figures);
   void put_entry(const StreamEntry& entry);
-  void put_group(std::string_view name, const StreamGroup& group);  // without its parts
+  /// Writes only the group's own record, without its consumers and pending entries.
+  void put_group(std::string_view name, const StreamGroup& group);
   void put_consumer(std::string_view group, std::string_view name, uint64_t seen_ms);
   void put_pending(std::string_view group, const PendingEntry& pending);
 
   void remove_entry(const StreamId& id);
-  /// All entries below the id; nothing: all.
+  /// Removes the entries below `id`, or all entries if it is nullopt.
   void remove_entries_below(const std::optional<StreamId>& id);
-  /// With its parts. What is put stays.
+  /// Removes a group with its consumers and pending entries. Writes in this change still apply.
   void remove_group(std::string_view name) { removed_group_ = name; }
   void remove_consumer(std::string_view group, std::string_view name);
   void remove_pending(std::string_view group, const StreamId& id);
 
-  /// What is put, as elements: each a name and a value.
+  /// Returns the written elements as alternating names and values.
   [[nodiscard]] ItemWriter items() const;
-  /// Changes nothing where the key would grow too large.
+  /// Applies the changes, or returns an error and changes nothing if the key would be too large.
   [[nodiscard]] OutcomeCode apply(State* state, uint64_t now_ms, const MutationLimits& limits);
 
  private:
@@ -154,7 +154,7 @@ class StreamChange {
   bool is_removed(const Element& element) const;
 
   std::vector<Part> put_;
-  std::vector<std::string> removed_;  // names
+  std::vector<std::string> removed_;  // The names of the elements to remove.
   std::optional<std::string> removed_group_;
   StreamId lowest_kept_;
   bool keeps_no_entries_ = false;

@@ -14,11 +14,11 @@ namespace {
 using What = ElementRequest::What;
 using Parts = StreamReader::Parts;
 
-/// So many entries Redis keeps together (stream-node-max-entries), and takes off at once.
+/// Approximate trimming removes entries in blocks of this size (stream-node-max-entries in Redis).
 constexpr size_t kEntriesANode = 100;
 
-/// Entries that a trim takes off, from the lowest on. `beside`: there are so many more behind the
-/// first ones, none of which go.
+/// Returns how many of the oldest entries a trim removes. `beside` counts newer entries that were
+/// omitted from `stream` and are all kept.
 size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t beside) {
   const size_t size = stream.entries.size() + beside;
   size_t over = 0;
@@ -35,7 +35,7 @@ void take_off(size_t count, const Stream& stream, StreamChange* change) {
       count == stream.entries.size() ? std::nullopt : std::optional(stream.entries[count].id));
 }
 
-/// The id of an entry to be added; nothing where none is left of its time.
+/// Chooses the id for XADD. Returns nullopt if the sequence numbers are exhausted.
 std::optional<StreamId> id_to_add(const StreamId& given, uint64_t flags, const StreamId& last,
                                   uint64_t now_ms) {
   if ((flags & stream_flag::kAnyId) != 0) {
@@ -158,7 +158,7 @@ Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms
   return carried_out(change, {}, state, now_ms, limits);
 }
 
-/// Also where the range is empty it tells whether there is a stream.
+/// Executes XRANGE or XREVRANGE. `has_value` reports whether the stream exists.
 Outcome tell_entries(const ElementRequest& request, const Stream& stream) {
   const auto ids = ids_of(request, 0);
   if (!ids || ids->size() != 2 || request.integer < 0) {

@@ -8,7 +8,7 @@
 
 namespace kindred {
 
-// Requests of which is_of_streams() is true, as run_read() and run_write() are for others.
+// These implement run_read() and run_write() of element_commands.h for stream requests.
 
 [[nodiscard]] Outcome read_of_stream(const ElementRequest& request, const State& state,
                                      uint64_t now_ms);

@@ -1,4 +1,4 @@
-// The part of a long stream that requests need.
+// Selects the elements of a large stream that a request needs.
 #include <algorithm>
 
 #include "replication/types/elements.h"
@@ -14,7 +14,8 @@ using What = ElementRequest::What;
 
 }  // namespace
 
-/// Its figures in any case: they say that it is there, and go with each write.
+/// The metadata element is always selected, because it shows that the stream exists and entry
+/// writes update it.
 bool Excerpt::add_of_stream(const ElementRequest& request) {
   const auto& arguments = request.arguments;
   add_name(figures_name());
@@ -53,7 +54,7 @@ bool Excerpt::add_of_stream(const ElementRequest& request) {
   }
 }
 
-/// The lowest entries, as many as may go, and the one behind them.
+/// Selects the oldest entries that a trim may remove, plus the next one.
 bool Excerpt::add_trimmed(std::string_view trim, bool adds_entry) {
   StreamTrim what;
   if (!decode(trim, &what)) {
@@ -102,7 +103,7 @@ bool Excerpt::add_entries(const ElementRequest& request) {
   return true;
 }
 
-/// XREADGROUP of new entries: those behind what the group has read, and what was trimmed, by then.
+/// Selects what XREADGROUP needs for ">": the group, the consumer and the undelivered entries.
 bool Excerpt::add_undelivered(const ElementRequest& request) {
   const std::string_view name = request.arguments[1];
   const Sibling* group = nullptr;
@@ -112,7 +113,7 @@ bool Excerpt::add_undelivered(const ElementRequest& request) {
   }
   named_.push_back(group);
   add_name(consumer_name(name, request.arguments[2]));
-  first_ = 1;  // a group counts what it has read from the first entry
+  first_ = 1;  // The group's entries-read counter depends on the stream's first entry.
   const size_t size = all_.by_place().size();
   const size_t wanted = request.integer <= 0 ? size : static_cast<size_t>(request.integer);
   size_t rank = rank_of(last_delivered(element_of(*group)), /*is_behind=*/true);
@@ -122,7 +123,7 @@ bool Excerpt::add_undelivered(const ElementRequest& request) {
   }
   all_.by_place().visit(rank, [&](const Sibling& entry) {
     named_.push_back(&entry);
-    // It is pending already where the group was set back.
+    // The entry may already be pending if XGROUP SETID rewound the group.
     add_name(pending_name(name, entry_id(element_of(entry)).value_or(StreamId{})));
     return ++rank < end;
   });

@@ -18,7 +18,7 @@ int64_t idle_ms(const PendingEntry& pending, uint64_t now_ms) {
   return static_cast<int64_t>(now_ms) - static_cast<int64_t>(pending.delivered_ms);
 }
 
-/// A request on one group of a stream.
+/// Executes one write request on a consumer group.
 class GroupWrite {
  public:
   GroupWrite(const ElementRequest& request, State* state, uint64_t now_ms,
@@ -45,7 +45,7 @@ class GroupWrite {
     if (!stream_.exists) {
       change_.put_figures(stream_.figures);
     }
-    change_.remove_group(name_);  // what a write of unknown outcome may have left
+    change_.remove_group(name_);  // Clears any leftovers of an earlier group with this name.
     return place({});
   }
 
@@ -105,7 +105,7 @@ class GroupWrite {
     return acknowledged == 0 ? Outcome{} : done(counted(acknowledged));
   }
 
-  /// XREADGROUP: has_value is false where there is nothing new.
+  /// Executes XREADGROUP. `has_value` is false if there are no new entries.
   Outcome read() {
     if (is_missing()) {
       return missing();
@@ -148,7 +148,7 @@ class GroupWrite {
       has_changed_ = true;
     }
     ItemWriter items;
-    std::map<StreamId, PendingEntry> claimed;  // an id may be named twice
+    std::map<StreamId, PendingEntry> claimed;  // The request may repeat an id.
     for (const StreamId& id : *ids) {
       const PendingEntry* held = find_pending(id);
       const auto again = claimed.find(id);
@@ -179,7 +179,7 @@ class GroupWrite {
     return claimed_all(!claimed.empty(), answer_of(items.bytes()));
   }
 
-  /// XAUTOCLAIM. `integer`: how many entries are told.
+  /// Executes XAUTOCLAIM. The outcome's `integer` is the number of claimed entries.
   Outcome claim_next() {
     constexpr int64_t kTriesAnEntry = 10;
     StreamClaim claim;
@@ -238,7 +238,7 @@ class GroupWrite {
     return carried_out(change_, std::move(outcome), state_, now_ms_, limits_);
   }
 
-  /// Gives the group the last id that was asked for.
+  /// Sets the group's last delivered id and entries-read counter from the request.
   Outcome place(Outcome outcome) {
     const auto id = id_from(argument(2));
     if (!id) {
@@ -275,7 +275,7 @@ class GroupWrite {
     group_.last_id = id;
   }
 
-  /// What the consumer has pending above the id; the fields of an entry that is gone are missing.
+  /// Redelivers the consumer's pending entries after an id. Deleted entries have nil fields.
   Outcome read_again(const StreamId& after) {
     ItemWriter items;
     size_t left = wanted();
@@ -317,7 +317,7 @@ class GroupWrite {
     }
   }
 
-  /// Its entry is gone, so nobody can handle it.
+  /// Drops the pending record of an entry that has been deleted from the stream.
   void forget(const PendingEntry* held) {
     if (held != nullptr) {
       change_.remove_pending(name_, held->id);
@@ -339,7 +339,7 @@ class GroupWrite {
   Stream stream_;
   std::string_view name_;
   bool has_new_consumer_ = false;
-  StreamGroup group_;  // as it becomes
+  StreamGroup group_;  // The working copy of the group.
   StreamChange change_;
   bool has_changed_ = false;
 };

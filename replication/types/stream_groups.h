@@ -8,17 +8,17 @@
 
 namespace kindred {
 
-/// XPENDING. With a range id, consumer, milliseconds since it was delivered, and how often, of each
-/// entry; without one `integer` says how many there are, and the items are the lowest id, the
-/// highest one, and each consumer with its number.
+/// Executes XPENDING. With a range, it returns each entry's id, consumer, idle time and delivery
+/// count. Without one, it returns the total in `integer`, and as items the lowest id, the highest
+/// id and each consumer with its count.
 [[nodiscard]] Outcome tell_pending(const ElementRequest& request, const Stream& stream,
                                    uint64_t now_ms);
 
-/// XGROUP, XREADGROUP, XACK, XCLAIM, XAUTOCLAIM.
+/// Executes XGROUP, XREADGROUP, XACK, XCLAIM or XAUTOCLAIM.
 [[nodiscard]] Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t now_ms,
                                       const MutationLimits& limits);
 
-/// Its consumers and pending entries.
+/// Adds a group's consumers and pending entries to `change`.
 void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamChange* change);
 
 }  // namespace kindred

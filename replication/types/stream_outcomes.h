@@ -11,22 +11,22 @@
 #include "replication/types/stream.h"
 #include "replication/types/stream_requests.h"
 
-// What requests on streams come to.
+// Helpers that build the outcomes of stream requests.
 
 namespace kindred {
 
-/// Of a request that another node made otherwise than this one would.
+/// Returns the error for a malformed request from another node.
 [[nodiscard]] inline Outcome malformed() {
   return failure(OutcomeCode::kStorageFailed);
 }
 [[nodiscard]] Outcome flawed(StreamFlaw flaw);
 [[nodiscard]] Outcome counted(size_t count);
 [[nodiscard]] Outcome answer_of(std::string_view bytes);
-/// The outcome of a change that was applied, or why it could not be.
+/// Applies `change` and returns `outcome`, or returns an error if it cannot be applied.
 [[nodiscard]] Outcome carried_out(StreamChange& change, Outcome outcome, State* state,
                                   uint64_t now_ms, const MutationLimits& limits);
 
-/// The arguments from `first` on; nothing where one is no id.
+/// Decodes the arguments from index `first` as stream ids. Returns nullopt if one is invalid.
 [[nodiscard]] std::optional<std::vector<StreamId>> ids_of(const ElementRequest& request,
                                                           size_t first);
 void tell_entry(const StreamEntry& entry, ItemWriter* items);

@@ -10,8 +10,9 @@
 
 namespace kindred {
 
-/// The read-modify-writes of a string, and of any key's life. Commands build them, mutate() visits
-/// them; only this file knows how they lie in an Operation. Views are of somebody else's bytes.
+/// Typed forms of the read-modify-write operations on strings, and of deletes and TTL changes on
+/// any key. Command handlers build them and mutate() executes them. This file maps them to the
+/// fields of an Operation. String views do not own their bytes.
 namespace string_change {
 
 struct SetTerms {
@@ -23,10 +24,10 @@ struct SetTerms {
   friend bool operator==(const SetTerms&, const SetTerms&) = default;
 };
 
-/// SET with terms, SETNX, GETSET.
+/// SET with options, SETNX and GETSET.
 struct ConditionalSet {
   Value value = {};
-  uint64_t expire_at_ms = 0;  // cluster clock; 0: never
+  uint64_t expire_at_ms = 0;  // The expiry time on the cluster clock, or 0 for none.
   SetTerms terms = {};
 };
 
@@ -50,10 +51,10 @@ struct Increment {
 };
 
 struct IncrementByFloat {
-  std::string_view by;  // as the client wrote it
+  std::string_view by;  // The increment as the client's original text.
 };
 
-/// No expiry counts as infinite (Redis: EXPIRE).
+/// The conditions of EXPIRE. As in Redis, a key without a TTL counts as having an infinite one.
 struct ExpireTerms {
   bool if_none = false;     // NX
   bool if_any = false;      // XX
@@ -65,7 +66,7 @@ struct ExpireTerms {
 
 /// The EXPIRE family, GETEX with a time.
 struct Expire {
-  uint64_t at_ms = 0;  // cluster clock; a time in the past deletes
+  uint64_t at_ms = 0;  // The expiry time on the cluster clock. A past time deletes the key.
   ExpireTerms terms = {};
   bool tells_old = false;
 };
@@ -77,7 +78,7 @@ struct Persist {
 
 /// SETBIT, BITFIELD.
 struct EditBits {
-  std::string_view program;  // what encode_bitfield() made
+  std::string_view program;  // The output of encode_bitfield().
 };
 
 }  // namespace string_change
@@ -89,7 +90,7 @@ using StringChange =
 
 namespace string_change {
 
-/// Writes a change into the fields that it travels in. See pack_change().
+/// The visitor that writes a change into an Operation's fields. See pack_change().
 class Packing {
  public:
   explicit Packing(Operation* operation) : operation_(*operation) {}
@@ -157,8 +158,8 @@ class Packing {
 
 }  // namespace string_change
 
-/// Makes `operation`, which asks for no change of a string yet, ask for `change`: a StringChange or
-/// one of its alternatives. Key, quorum and the flags that any request may have stay.
+/// Stores `change`, a StringChange or one of its alternatives, in an operation that has none yet.
+/// The operation's key, quorum and general flags are preserved.
 template <typename Change>
 void pack_change(Change change, Operation* operation) {
   if constexpr (std::is_same_v<Change, StringChange>) {
@@ -169,9 +170,8 @@ void pack_change(Change change, Operation* operation) {
   }
 }
 
-/// Calls `visitor` with the alternative of StringChange that `operation` asks for, or with
-/// std::monostate where it asks for something else. No variant is built in between, which INCR
-/// would pay for. Views are of the operation's value.
+/// Calls `visitor` with the StringChange alternative stored in `operation`, or std::monostate if it
+/// has none. No variant is constructed, which keeps INCR fast. Views point into the operation.
 template <typename Visitor>
 auto visit_change(const Operation& operation, const Visitor& visitor) {
   using namespace string_change;

@@ -16,7 +16,7 @@ namespace {
 
 enum QuestionFlag : uint8_t { kIsInBits = 1, kIsEndGiven = 2, kIsSetWanted = 4, kAllFlags = 7 };
 constexpr size_t kReadHeadBytes = 2 + 2 * sizeof(int64_t);
-/// The longest string that Redis keeps beside its header.
+/// The longest string for which Redis uses the embstr encoding.
 constexpr size_t kEmbeddedBytesMax = 44;
 
 /// GETRANGE's rules: negative offsets count from the end, and both are clamped.
@@ -34,13 +34,13 @@ std::string_view slice(std::string_view value, int64_t first, int64_t last) {
   return value.substr(static_cast<size_t>(first), static_cast<size_t>(last - first + 1));
 }
 
-/// A part of a string in bits: first and last.
+/// An inclusive range of bit offsets.
 struct BitSpan {
   uint64_t first = 0;
   uint64_t last = 0;
 };
 
-/// What the question's range means for a string of so many bytes; nothing where it is empty.
+/// Converts the query's range to bit offsets in a string of this size. Returns nullopt if empty.
 std::optional<BitSpan> span_of(const StringQuestion& question, size_t bytes) {
   const auto units = static_cast<int64_t>(bytes) * (question.is_in_bits ? 8 : 1);
   const int64_t from =
@@ -90,8 +90,8 @@ std::optional<uint64_t> find_bit(std::string_view value, const BitSpan& span, bo
   return std::nullopt;
 }
 
-/// BITPOS's answers where there is no such bit: a clear one lies just behind the string, unless an
-/// end was given.
+/// Executes BITPOS. As in Redis, a search for 0 without an end offset treats the string as padded
+/// with zeros.
 int64_t bit_position(std::string_view value, const StringQuestion& question) {
   const auto span = span_of(question, value.size());
   if (!span) {

@@ -16,7 +16,7 @@ namespace kindred {
 
 namespace {
 
-/// Whether what it writes begins a new life of the key, which a keyspace may bound.
+/// Returns whether the write creates the key or resets its TTL, so that the default TTL applies.
 bool begins_life(const Operation& operation, const Sibling* old) {
   return old == nullptr || (operation.modification == Modification::kSet &&
                             !operation.has_flag(op_flag::kKeepExpiry));
@@ -27,7 +27,7 @@ bool begins_life(const Operation& operation, const Sibling* old) {
 Workspace::Workspace(const State& state, const Sibling* old, const MutationTime& time,
                      uint64_t ttl_ms, Sight sight, const Beside& beside)
     : time_(time), ttl_ms_(ttl_ms), sight_(sight), beside_(beside) {
-  // A lock (SET NX) takes a collection for there until it is gone by every clock.
+  // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
   if (beside.count > 0 ||
       (has_elements(state) && (sight == Sight::kPart || is_collection(state, time_.surely_ms)))) {
     state_.siblings = state.siblings;
@@ -112,7 +112,7 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
     begin_write();
   }
   const Sibling* old = value_at(is_lock ? time_.surely_ms : time_.now_ms);
-  const bool is_collection = collection_.has_value();  // a HyperLogLog too, which shows a string
+  const bool is_collection = collection_.has_value();  // This includes a HyperLogLog.
   Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
       ttl_ms_ != 0 && begins_life(operation, old)) {
@@ -122,14 +122,14 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   return std::move(mutation.outcome);
 }
 
-/// In place: a batch may bring many requests to one large collection.
+/// Modifies the elements in place, because a batch may have many requests for one large collection.
 Outcome Workspace::run_elements(const Operation& action, const MutationLimits& limits) {
   ElementRequest request;
   if (!decode_request(action.value.bytes(), &request) || !request.writes()) {
     return failure(OutcomeCode::kStorageFailed);
   }
   begin_write();
-  Sibling large;  // whose type is known without a look at each element
+  Sibling large;  // A placeholder that gives the type without scanning the elements.
   large.type = beside_.type;
   const Sibling* old = beside_.count > 0 ? &large : value();
   const bool is_there = old != nullptr;
@@ -184,7 +184,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
   if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
-    move_end(0);  // or the next element would die of it
+    move_end(0);  // Otherwise the old TTL would apply to elements added later.
   } else if (replaces) {
     move_end(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
   } else if (!is_there && given_ms != 0) {
@@ -198,8 +198,8 @@ size_t Workspace::copied_bytes() const {
                                      : state_.siblings.size() * sizeof(Sibling);
 }
 
-/// Of a collection DEL takes what was seen, no more: what was added elsewhere meanwhile stays. And
-/// its expiry stands beside the elements.
+/// Applies a mutation to the working state. On a collection, DEL removes only the elements that
+/// were read, so concurrent additions survive, and a TTL change only replaces the TTL marker.
 void Workspace::apply(const Mutation& mutation, bool is_collection) {
   using Effect = Mutation::Effect;
   if (mutation.effect == Effect::kNothing) {
@@ -212,12 +212,13 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
   replaces_ = replaces_ || (!is_of_elements_ && mutation.effect != Effect::kKeepSiblings);
   switch (mutation.effect) {
     case Effect::kNothing:
-    case Effect::kElements:  // is what all come to
+    case Effect::kElements:  // Only result() produces this effect.
       break;
     case Effect::kRegister: {
       drop_beside();
       Sibling written;
-      written.dot = {stamp_at_ms(time_.now_ms), 1};  // told to nobody: the whole gets its own
+      // This dot is provisional. The combined write gets the real one.
+      written.dot = {stamp_at_ms(time_.now_ms), 1};
       written.value = mutation.value;
       written.expire_at_ms = mutation.expire_at_ms;
       state_.siblings.assign(1, written);

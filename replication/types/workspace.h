@@ -15,33 +15,34 @@ namespace kindred {
 class Collection;
 class Overlay;
 
-/// By which time read-modify-writes take a key for expired.
+/// The times against which a read-modify-write checks expiry.
 struct MutationTime {
-  /// One clock for all.
+  /// Assumes that there is no clock skew.
   MutationTime(uint64_t now)
       : now_ms(now), surely_ms(now) {}  // NOLINT(google-explicit-constructor)
   MutationTime(uint64_t now, uint64_t surely) : now_ms(now), surely_ms(surely) {}
 
   uint64_t now_ms;
-  /// What had expired by then has so by every node's clock: a lock (SET NX) is not free before.
+  /// A time that every node's clock has passed. SET NX uses it, so that a lock is never freed
+  /// early.
   uint64_t surely_ms;
 };
 
-/// What a write goes by: a quorum of a key's copies, or those that are in reach, which may have
-/// missed that its end was moved.
+/// Whether a write is based on a quorum of replicas or only on the reachable ones, which may have
+/// missed a TTL change.
 enum class Sight : uint8_t { kQuorum, kPart };
 
-/// Computes requests one after the other on a key.
+/// Executes a sequence of requests on a private copy of a key and combines them into one Mutation.
 class Workspace {
  public:
-  /// `state`: all that was read. `old`: the string that a client is shown of it, expired or not;
-  /// null: none; a collection is found in the state. `ttl_ms`: how long a value lives that is
-  /// written without an expiry (keyspaces); 0: for ever.
-  /// `beside`: what the key holds beside the state; none of it may matter to the requests.
+  /// Starts from the state that was read. `old` is its resolved string value, even if expired, or
+  /// null. `ttl_ms` is the keyspace's default TTL, or 0 for none. `beside` summarizes elements that
+  /// `state` omits, which the requests must not need.
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
             Sight sight = Sight::kQuorum, const Beside& beside = Beside());
-  /// On a snapshot of a large collection of which no end has come. Each action costs what it
-  /// touches, until one needs all of it. result() is as of a state that has the ends alone.
+  /// Starts from a snapshot of a large collection that has no elapsed TTL. Requests copy only the
+  /// elements that they use, until one needs all. result() is relative to a state that holds only
+  /// the TTL markers.
   Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
             Sight sight = Sight::kQuorum);
   /// Takes over the siblings of a live collection that has no expired TTL.
@@ -50,14 +51,14 @@ class Workspace {
   Workspace& operator=(Workspace&&) noexcept;
   ~Workspace();
 
-  /// `action`: kRead, kSet or kModify, but no procedure.
+  /// Executes a kRead, kSet or kModify operation. Procedures are not supported.
   Outcome run(const Operation& action, const MutationLimits& limits);
 
-  /// What is left of the key; null where it is gone. Good until the next call.
+  /// Returns the key's current value, or null if it does not exist. Valid until the next call.
   const Sibling* value() const { return value_at(time_.now_ms); }
-  /// What a request that changes a part of the value copies, about.
+  /// Estimates how many bytes a partial update of the value would copy.
   size_t copied_bytes() const;
-  /// What all of them came to. Once, as the last call.
+  /// Returns the combined mutation of all requests. Call it once, after the last request.
   Mutation result();
   /// Returns the siblings that the constructor took over, if result() has nothing to write.
   Siblings release() { return std::move(state_.siblings); }
@@ -67,30 +68,31 @@ class Workspace {
   const Sibling* value_at(uint64_t now_ms) const;
   bool has_collection() const;
   void drop_beside();
-  /// Forgets what died with an end, where that is sure.
+  /// Removes expired elements if a quorum has confirmed their expiry.
   void begin_write();
   void move_end(uint64_t end_ms);
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
   void apply(const Mutation& mutation, bool is_collection);
 
-  // workspace_overlay.cc
+  // Execution on large collections.
   Outcome compute_on_overlay(const Operation& action, const MutationLimits& limits);
   void leave_overlay();
 
-  std::unique_ptr<Overlay> overlay_;  // has all; between actions state_ has its ends alone
-  std::vector<Dot> read_beside_;      // see ElementsWrite
+  /// If set, this holds the collection, and `state_` has only the TTL markers between requests.
+  std::unique_ptr<Overlay> overlay_;
+  std::vector<Dot> read_beside_;  // Copied to the resulting ElementsWrite.
   State state_;
-  mutable std::optional<Sibling> collection_;  // what value() gives of one
+  mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
   MutationTime time_;
   uint64_t ttl_ms_;
   Sight sight_;
   Beside beside_;
   bool drops_beside_ = false;
-  uint64_t ended_ms_ = 0;      // see ElementsWrite
-  bool may_have_ends_ = true;  // of a collection
+  uint64_t ended_ms_ = 0;  // The latest elapsed expiry time. See ElementsWrite.
+  bool may_have_ends_ = true;  // If false, the check for elapsed TTL markers is skipped.
   bool has_changed_ = false;
-  bool is_of_elements_ = false;  // the last change was one of elements
-  bool replaces_ = false;        // something took the place of all that the key held
+  bool is_of_elements_ = false;  // Whether the last change was a collection update.
+  bool replaces_ = false;  // Whether a request replaced the key's entire value.
 };
 
 }  // namespace kindred

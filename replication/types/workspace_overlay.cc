@@ -1,4 +1,4 @@
-// A workspace on a large collection.
+// The Workspace methods that execute requests on a large collection.
 
 #include "replication/types/excerpt.h"
 #include "replication/types/overlay.h"
@@ -53,7 +53,7 @@ Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLim
   return outcome;
 }
 
-/// From here on state_ has all of it.
+/// Copies the entire collection into `state_` and stops using the overlay.
 void Workspace::leave_overlay() {
   state_.siblings = overlay_->all();
   beside_ = Beside();

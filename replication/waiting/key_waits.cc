@@ -12,12 +12,12 @@ namespace kindred {
 
 namespace {
 
-/// So many elements of a large collection are looked at, the newest; who waits for more is served
-/// when those before it were.
+/// Only this many of a large collection's newest elements are examined at once. Further waiters are
+/// woken after the first ones have been served.
 constexpr size_t kLookedAtMax = 1024;
 
-/// The stamps of the key's elements, where it shows that type; ascending, as
-/// siblings are.
+/// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
+/// a different type.
 std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms) {
   std::vector<Stamp> stamps;
   if (held.large != nullptr && !held.large->has_ended(now_ms)) {
@@ -53,9 +53,8 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms)
 
 }  // namespace
 
-/// The owner that requests on the partition's keys are passed to, as far as this node can tell: its
-/// copy shows a new element first, and whoever is woken asks there. Any other would do: all owners
-/// see all writes. 0: none is in reach.
+/// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
+/// replica would work, but the first responsive one usually sees new elements first.
 NodeId KeyWaits::meeting_place(uint16_t partition) const {
   NodeId silent = 0;
   for (const NodeId node : core_.owners(partition)) {
@@ -85,11 +84,11 @@ void KeyWaits::place(const Await& wait, Now now) {
   } else if (node != 0) {
     core_.ports.send(node, placed);
   } else if (wait.part == AwaitPart::kStill) {
-    core_.ports.wake(wait.id);  // it asks now and then
+    core_.ports.wake(wait.id);  // No replica is reachable, so let the client poll.
   }
 }
 
-/// Changes who waits in the queue, which ends with the last one. Returns the next queue.
+/// Applies `change` to a queue and removes the queue if it becomes empty. Returns the next queue.
 template <typename Change>
 KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change change) {
   WaitQueue& waiters = queue->second.waiters;
@@ -105,7 +104,7 @@ KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change chang
 
 void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   if (!core_.has_cluster() || !core_.cluster().holds(wait.key.partition, core_.self)) {
-    return;  // who sent it will learn of the owners of now, and says it again
+    return;  // The sender will learn the current replicas and repeat the message.
   }
   const WaitQueue::Waiter waiter{wait.since, from, wait.id};
   const uint64_t hash = wait.key.hash;
@@ -148,7 +147,7 @@ KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
 
 void KeyWaits::wake(Now now) {
   for (const uint64_t hash : core_.awaited.take_to_look_at()) {
-    // Who is served may be the last one of its queue.
+    // Advance the iterator first, in case serving the last waiter removes the queue.
     for (auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash;) {
       look(queue++, now);
     }
@@ -220,7 +219,8 @@ void KeyWaits::on_peer_down(NodeId peer) {
   }
 }
 
-/// Of keys whose copies are not this node's any more its clients, too, wait elsewhere.
+/// Drops the queues of partitions that have moved away. Their clients will register with the new
+/// replicas.
 void KeyWaits::on_new_cluster() {
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     KeyHolder& key = queue->second.key;

@@ -15,36 +15,38 @@
 
 namespace kindred {
 
-/// Clients that wait until a key holds something for them (docs/design/waiting.md). Those of this
-/// node it places at the owner where requests on the key meet; of all nodes' clients it keeps the
-/// queue for keys that meet here, and wakes who is next. A wake is a hint: the client then asks as
-/// if it had just come, so no answer depends on any of this.
+/// Manages clients that are blocked on keys, for example by BLPOP (docs/design/waiting.md). It
+/// registers local clients with the key's first reachable replica. On that replica, it queues the
+/// clients of all nodes and wakes them in order. A woken client simply retries its command, so a
+/// spurious wake-up is harmless.
 class KeyWaits {
  public:
   KeyWaits(ShardCore& core, KeyLoads& loads) : core_(core), loads_(loads) {}
   KeyWaits(const KeyWaits&) = delete;
   KeyWaits& operator=(const KeyWaits&) = delete;
 
-  /// Waiters that one shard keeps. More of them are woken now and then, and ask for themselves.
+  /// The maximum number of waiters that a shard queues. Further clients are woken periodically and
+  /// poll instead.
   static constexpr size_t kWaitersMax = 200'000;
 
-  /// Of a client of this node.
+  /// Sends the status of a blocked local client to the replica that holds the key's wait queue.
   void place(const Await& wait, Now now);
   void on_await(NodeId from, const Await& wait, Now now);
-  /// Looks at the keys that were written since the last call, or that somebody came for, and wakes
-  /// those whose turn it is. Not within a step.
+  /// Checks the keys that were written or gained a waiter since the last call, and wakes the
+  /// clients that can be served. Do not call it while the shard is handling another event.
   void wake(Now now);
-  /// Passes over those that were woken and say nothing.
+  /// Skips woken clients that have not responded in time, so that the next ones can be served.
   void tick(Now now);
-  /// Whether somebody was woken and has yet to say what came of it.
+  /// Returns true if a woken client may still have to report the result of its retry.
   bool active() const { return !woken_.empty(); }
-  /// Lets go of clients whose nodes speak of them no more.
+  /// Drops the clients whose nodes have stopped renewing their waits.
   void drop_silent(Now now);
   void on_peer_down(NodeId peer);
   void on_new_cluster();
 
  private:
-  /// A queue is for one type of a key's elements, and for those who take or those who read.
+  /// Identifies a wait queue. A key has separate queues for each data type, and for clients that
+  /// consume and clients that only read.
   struct Name {
     uint64_t hash = 0;
     std::string key;
@@ -72,9 +74,10 @@ class KeyWaits {
 
   ShardCore& core_;
   KeyLoads& loads_;
-  Queues queues_;  // none is empty
+  Queues queues_;  // The wait queues. A queue is removed when it becomes empty.
   size_t waiters_ = 0;
-  std::deque<Woken> woken_;  // the first ones first; some have spoken since
+  /// Recent wake-ups, oldest first. Some of the clients may already have responded.
+  std::deque<Woken> woken_;
 };
 
 }  // namespace kindred

@@ -44,7 +44,7 @@ std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, ui
   for (auto place = waiting_.begin(); place != waiting_.end();) {
     if (!is_served(place->second, living)) {
       if (takes_) {
-        break;  // who came first goes first
+        break;  // Later clients must not overtake this one.
       }
       ++place;
       continue;

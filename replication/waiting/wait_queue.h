@@ -11,27 +11,27 @@
 
 namespace kindred {
 
-/// Who waits for one key, and for elements of one type, in the order in which they came. A woken
-/// one keeps its place until it says that it was served, or is silent for too long. Pure; times are
-/// microseconds of the caller's clock.
+/// The clients that are blocked on one key and data type, in arrival order. A woken client keeps
+/// its position until it reports that it was served or times out. Times are microseconds on the
+/// caller's clock.
 class WaitQueue {
  public:
   struct Waiter {
-    uint64_t since = 0;  // Await::since
+    uint64_t since = 0;  // When the client blocked (see Await::since).
     NodeId node = 0;
     MessageId id = 0;
     friend auto operator<=>(const Waiter&, const Waiter&) = default;
   };
 
-  /// A woken one that has said nothing for so long is passed over.
+  /// A woken client that does not respond within this time is skipped.
   static constexpr uint64_t kPatienceUs = 100'000;
-  /// Nodes say of each client that it waits still, about once a second: who is not heard of any
-  /// more has gone.
+  /// Nodes renew each client's wait about once a second. A wait that is not renewed for this long
+  /// is dropped.
   static constexpr uint64_t kSilenceUs = 5'000'000;
-  /// So often a key is looked at although nothing was written, as long as somebody waits.
+  /// While clients wait, the key is checked at this interval even if it was not written.
   static constexpr uint64_t kLookAgainUs = 1'000'000;
 
-  /// `takes`: what comes is for one of them, else for all.
+  /// If `takes` is true, each element serves only one client. Otherwise it serves all of them.
   explicit WaitQueue(bool takes) : takes_(takes) {}
 
   size_t size() const { return waiting_.size() + woken_.size(); }
@@ -39,21 +39,22 @@ class WaitQueue {
     return waiting_.contains(waiter) || woken_.contains(waiter);
   }
 
-  /// It waits for elements newer than `seen`; `writes`: how often the key was written until now.
-  /// True where the key may hold something for it, so that it is to be looked at.
+  /// Adds or renews a client that waits for elements newer than `seen`. `writes` is the key's
+  /// current write count. Returns true if the key should be checked for elements.
   [[nodiscard]] bool hear(const Waiter& waiter, Stamp seen, uint64_t writes, uint64_t now_us);
-  /// It waits no more. True where others may be served now.
+  /// Removes a client. Returns true if other clients may now be served.
   [[nodiscard]] bool end(const Waiter& waiter);
 
-  /// Whom to wake, where these elements live in the key: their stamps, ascending.
+  /// Returns the clients to wake, given the ascending timestamps of the key's live elements.
   [[nodiscard]] std::vector<Waiter> wake(std::span<const Stamp> living, uint64_t writes,
                                          uint64_t now_us);
 
-  // Those that are given up.
+  // Removes all clients of a node. Returns true if other clients may now be served.
   [[nodiscard]] bool drop_node(NodeId node);
   void drop_silent(uint64_t now_us);
   void drop_all();
-  /// Those that were woken up to that time and said nothing since; how many there were.
+  /// Removes the clients that were woken at or before `woken_us` and have not responded. Returns
+  /// their number.
   size_t drop_woken_until(uint64_t woken_us);
 
  private:
@@ -61,7 +62,7 @@ class WaitQueue {
     Stamp seen = 0;
     uint64_t heard_us = 0;
     uint64_t woken_us = 0;
-    uint64_t writes = 0;  // when it was woken
+    uint64_t writes = 0;  // The key's write count when the client was woken.
   };
   using Places = std::map<Waiter, Wish>;
 
@@ -71,7 +72,8 @@ class WaitQueue {
   Places waiting_;
   Places woken_;
   uint64_t looked_us_ = 0;
-  /// One was woken and found nothing, and the key was not written since: nor would another.
+  /// True if a woken client found nothing, so that waking another is pointless until the key is
+  /// written.
   bool is_in_vain_ = false;
   uint64_t writes_then_ = 0;
 };

@@ -1,6 +1,6 @@
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 
-# Who may do what; knows neither sockets nor sessions.
+# ACL users and permissions. This module does not depend on sockets or sessions.
 kindred_room(kindred_access
   WARM rate_meter.cc selector.cc user.cc
   COLD access_log.cc password.cc users.cc

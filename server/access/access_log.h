@@ -9,30 +9,30 @@
 
 namespace kindred {
 
-/// What ACL LOG shows: who was refused what. Equal refusals within a minute are one entry. Any
-/// thread; a lock is taken only where something is refused.
+/// The log of denied requests that ACL LOG shows. Identical denials within a minute share one
+/// entry. This class is thread-safe, and allowed requests never take its lock.
 class AccessLog {
  public:
   struct Entry {
-    std::string reason;   // "command", "key", "channel", "auth"
-    std::string context;  // "toplevel", "multi"
-    std::string object;   // the command, key or channel
+    std::string reason;  // One of "command", "key", "channel" or "auth".
+    std::string context;  // Where the command ran, such as "toplevel" or "multi".
+    std::string object;  // The command, key or channel that was denied.
     std::string user;
-    std::string client;  // as CLIENT LIST shows it
+    std::string client;  // The client's description in CLIENT LIST format.
     uint64_t count = 1;
     uint64_t made_ms = 0;
   };
 
   void add(Entry entry, uint64_t now_ms);
-  /// The newest first, at most `limit`.
+  /// Returns up to `limit` entries, newest first.
   std::vector<Entry> entries(size_t limit) const;
   void clear();
-  /// The oldest ones above that go.
+  /// Sets the capacity of the log and drops the oldest entries that exceed it.
   void set_entries_max(size_t entries_max);
 
  private:
   static constexpr uint64_t kSameWithinMs = 60'000;
-  /// Of what clients send: a log must not grow by what it records.
+  /// Client-supplied names are truncated to this length to bound the size of the log.
   static constexpr size_t kTextBytesMax = 128;
 
   mutable std::mutex mutex_;

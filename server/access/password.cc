@@ -13,10 +13,11 @@ namespace {
 
 constexpr char kHexDigits[] = "0123456789abcdef";
 
-// OpenSSL fails here only without memory or without its random source: then nobody may get in.
+// Aborts if OpenSSL failed, for example for lack of memory. Continuing with an invalid digest could
+// authenticate the wrong client.
 void require_crypto(bool done) {
   if (!done) [[unlikely]] {
-    std::fprintf(stderr, "the crypto library failed at a password\n");
+    std::fprintf(stderr, "OpenSSL could not hash a password; aborting\n");
     std::abort();
   }
 }

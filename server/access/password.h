@@ -8,19 +8,19 @@
 
 namespace kindred {
 
-/// SHA-256 of a password: all that is kept of one.
+/// The SHA-256 digest of a password. Users store only digests, never passwords.
 using PasswordDigest = std::array<uint8_t, 32>;
 
 PasswordDigest digest_of(std::string_view password);
-/// 64 lower-case hex digits, as rules and ACL files show it.
+/// Formats a digest as 64 lower-case hex digits, as used in ACL rules and files.
 std::string to_hex(const PasswordDigest& digest);
-/// Nothing unless it is 64 lower-case hex digits.
+/// Parses a digest. Returns nullopt unless `hex` is exactly 64 lower-case hex digits.
 std::optional<PasswordDigest> digest_from_hex(std::string_view hex);
-/// In a time that does not tell where the two differ.
+/// Compares two digests in constant time.
 bool same_digest(const PasswordDigest& a, const PasswordDigest& b);
 
-/// Random lower-case hex digits, four bits each, from the system's secure source; `bits` is rounded
-/// up to the next digit.
+/// Returns a password of lower-case hex digits from the system's secure random source. `bits` is
+/// rounded up to a multiple of four.
 std::string random_password(unsigned bits);
 
 }  // namespace kindred

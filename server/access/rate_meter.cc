@@ -7,7 +7,7 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kSecondNs = 1'000'000'000;
-constexpr uint64_t kAmountMax = UINT64_MAX / kSecondNs;  // more than a message can have
+constexpr uint64_t kAmountMax = UINT64_MAX / kSecondNs;  // Larger than any message.
 
 uint64_t cost_ns(uint64_t limit, uint64_t amount) {
   return std::min(amount, kAmountMax) * kSecondNs / limit;
@@ -33,7 +33,8 @@ RateMeter::Over RateMeter::take(const RateLimits& limits, uint64_t bytes, uint64
   if (limits.requests != 0 && requests_paid_ns + cost_ns(limits.requests, 1) > horizon_ns) {
     return Over::kRequests;
   }
-  // A message may be longer than a second's worth: it is taken, and what follows waits.
+  // A request may exceed one second's byte allowance. It is accepted, and later requests are over
+  // the limit until the allowance has caught up.
   if (limits.bytes != 0 && bytes_paid_ns_.load(std::memory_order_relaxed) >= horizon_ns) {
     return Over::kBytes;
   }

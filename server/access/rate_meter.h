@@ -6,35 +6,35 @@
 
 namespace kindred {
 
-/// What a user may ask of one node in a second; 0: as much as it likes.
+/// A user's limits per second on one node. A limit of 0 means unlimited.
 struct RateLimits {
   uint64_t requests = 0;
-  uint64_t bytes = 0;  // of requests and replies
+  uint64_t bytes = 0;  // Counts the bytes of both requests and replies.
 
   bool none() const { return requests == 0 && bytes == 0; }
   bool operator==(const RateLimits&) const = default;
 };
 
-/// What a user has taken of its limits at one node, over all connections. A second's worth may come
-/// at once; what goes beyond, such as a long reply, is made up for by waiting. Any thread; times
-/// are those of one even clock.
+/// Tracks a user's consumption of its rate limits over all connections to one node. Bursts of up to
+/// one second's allowance are permitted. Any excess, such as a long reply, is charged against later
+/// requests. This class is thread-safe. All times must come from the same monotonic clock.
 class RateMeter {
  public:
   enum class Over : uint8_t { kNothing, kRequests, kBytes };
 
-  /// Counts a request of so many bytes, unless the user is over a limit already: then says over
-  /// which, and counts nothing.
+  /// Charges one request of size `bytes`. If the user is already over a limit, charges nothing and
+  /// returns that limit.
   [[nodiscard]] Over take(const RateLimits& limits, uint64_t bytes, uint64_t now_us);
-  /// Counts a reply.
+  /// Charges a reply against the byte limit.
   void add_reply(const RateLimits& limits, uint64_t bytes, uint64_t now_us);
 
  private:
-  /// What was taken so far is paid for at these times.
+  /// The times at which the allowance will have caught up with the consumption so far.
   std::atomic<uint64_t> requests_paid_ns_ = 0;
   std::atomic<uint64_t> bytes_paid_ns_ = 0;
 };
 
-/// A user's meter stays the same one while its rules change, and is no part of what it is.
+/// Holds a meter that survives changes to the user's rules and is ignored when comparing users.
 struct SharedMeter {
   std::shared_ptr<RateMeter> meter = std::make_shared<RateMeter>();
   bool operator==(const SharedMeter&) const { return true; }

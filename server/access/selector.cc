@@ -24,10 +24,10 @@ void append(std::string& text, std::string_view word) {
   text += word;
 }
 
-/// Whether the rule `earlier` says nothing more once `name` is ruled on anew: the same, or a
-/// subcommand of it.
+/// Returns whether a new rule for `name` supersedes the rule `earlier`, which is the case if
+/// `earlier` names the same command or one of its subcommands.
 bool is_replaced_by(std::string_view earlier, std::string_view name) {
-  earlier.remove_prefix(1);  // + or -
+  earlier.remove_prefix(1);  // Skip the leading + or -.
   return earlier.starts_with(name) &&
          (earlier.size() == name.size() || earlier[name.size()] == '|');
 }
@@ -57,7 +57,7 @@ std::string_view text_of(RuleFlaw flaw) {
     case RuleFlaw::kFirstArgOfSubcommand:
       return "Allowing first-arg of a subcommand is not supported";
     case RuleFlaw::kBadLimit:
-      return "A limit must be a number of 0 to 1000000000000";
+      return "A limit must be a number from 0 to 1000000000000";
   }
   return "";
 }
@@ -165,7 +165,7 @@ RuleFlaw Selector::change_category(std::string_view name, bool allow) {
 RuleFlaw Selector::change_command(std::string_view name, bool allow) {
   const CommandSpec* spec = find_command_by_full_name(name);
   if (spec == nullptr && is_missing_command(name.substr(0, name.find('|')))) {
-    // A rule that comes from a Redis: kept, though there is nothing to allow or deny.
+    // The rule names a Redis command that Kindred lacks. Keep it so that Redis ACL files load.
     all_commands_ = all_commands_ && allow;
     note_rule(lower_case(name), allow);
     return RuleFlaw::kNone;
@@ -182,7 +182,7 @@ RuleFlaw Selector::change_command(std::string_view name, bool allow) {
   return RuleFlaw::kNone;
 }
 
-/// +select|0: not a subcommand, but the command with that first argument.
+/// Handles rules such as +select|0, which allow a command only with a given first argument.
 RuleFlaw Selector::allow_first_arg(std::string_view rule) {
   const size_t bar = rule.rfind('|');
   const CommandSpec* spec = find_command_by_full_name(rule.substr(0, bar));
@@ -259,7 +259,7 @@ Refusal Selector::check(const CommandSpec& spec, std::span<const std::string_vie
 
 bool Selector::allows_command(const CommandSpec& spec,
                               std::span<const std::string_view> args) const {
-  // Whoever may not log in could never become somebody who may.
+  // Commands such as AUTH are always allowed, or a client could never switch to another user.
   if (commands_.test(static_cast<size_t>(spec.id)) || spec.has(CommandFlag::kNoAuth)) {
     return true;
   }
@@ -283,15 +283,15 @@ bool Selector::allows_key(std::string_view key, KeyFlags flags) const {
   });
 }
 
-// A pattern that is subscribed to must be one of the rules, to the letter: it could match more than
-// what they allow.
+// A subscription pattern must equal one of the rules exactly. Otherwise it could match more
+// channels than the rules allow.
 bool Selector::allows_channel(std::string_view channel, bool is_pattern) const {
   return std::any_of(channels_.begin(), channels_.end(), [&](const std::string& glob) {
     return is_pattern ? glob == channel : glob_match(glob, channel);
   });
 }
 
-// --- texts ---
+// --- formatting ---
 
 std::string Selector::rules_text() const {
   std::string text = keys_text();

@@ -12,7 +12,7 @@
 
 namespace kindred {
 
-/// What is wrong with a rule; kNone: nothing.
+/// The reason why an ACL rule is invalid, or `kNone` if it is valid.
 enum class RuleFlaw : uint8_t {
   kNone,
   kSyntax,
@@ -24,41 +24,42 @@ enum class RuleFlaw : uint8_t {
   kFirstArgOfSubcommand,
   kBadLimit,
 };
-/// As Redis says it.
+/// Returns the error message for an invalid rule, in Redis's wording.
 std::string_view text_of(RuleFlaw flaw);
 
-/// What a request was refused for; the higher, the nearer it came.
+/// The permission check that a request failed. A higher value means that it passed more checks.
 enum class Denial : uint8_t { kNone, kCommand, kKey, kChannel };
 
-/// Why a request is refused, and which of its arguments it was (kKey, kChannel).
+/// The reason for denying a request. For `kKey` and `kChannel`, `argument` is the index of the
+/// denied argument.
 struct Refusal {
   Denial denial = Denial::kNone;
   size_t argument = 0;
 };
 
-/// One set of what may be done: commands, and keys and channels they may be done to. A request is
-/// allowed when one of a user's selectors allows all of it. At first nothing is allowed.
-/// Rules and answers are those of Redis 7.0. Source: https://redis.io/docs/management/security/acl/
+/// An ACL selector: a set of allowed commands and the keys and channels that they may access. A
+/// request is allowed if one of the user's selectors allows all of it. A new selector allows
+/// nothing. Rules and replies follow Redis 7.0.
+/// Source: https://redis.io/docs/management/security/acl/
 class Selector {
  public:
-  /// Takes one rule of commands, keys or channels: +get -@all ~key* %R~key* &channel* allkeys ...
+  /// Applies one command, key or channel rule, such as +get, -@all, %R~key* or &channel*.
   [[nodiscard]] RuleFlaw apply(std::string_view rule);
 
-  /// Whether the request may be run. `args` begins with the command's name and was accepted by
-  /// spec.accepts_arg_count().
+  /// Checks whether the request is allowed. `args` starts with the command name and must have
+  /// passed spec.accepts_arg_count().
   [[nodiscard]] Refusal check(const CommandSpec& spec,
                               std::span<const std::string_view> args) const;
-  /// Whether the channel, or pattern of channels, may be listened to.
+  /// Returns whether subscribing to the channel or channel pattern is allowed.
   bool may_listen(std::string_view channel, bool is_pattern) const {
     return all_channels_ || allows_channel(channel, is_pattern);
   }
-  /// True where no request and no key is ever refused.
+  /// Returns true if all commands, keys and channels are allowed.
   bool allows_everything() const { return all_commands_ && all_keys_ && all_channels_; }
 
-  /// True where no key is ever refused.
   bool allows_all_keys() const { return all_keys_; }
 
-  /// "~* &* +@all": rules that make this one out of a new one.
+  /// Returns the rules that recreate this selector, such as "~* &* +@all".
   std::string rules_text() const;
   std::string keys_text() const;
   std::string channels_text() const;
@@ -89,11 +90,12 @@ class Selector {
 
   bool all_keys_ = false;
   bool all_channels_ = false;
-  bool all_commands_ = false;  // those to come, too
-  bool base_allows_ = false;   // +@all was the last of +@all and -@all
+  bool all_commands_ = false;  // Includes commands that are added in the future.
+  bool base_allows_ = false;  // True if +@all was applied more recently than -@all.
   std::bitset<static_cast<size_t>(CommandId::kCount)> commands_;
-  std::map<CommandId, std::vector<std::string>> first_args_;  // +select|0
-  std::vector<std::string> command_rules_;                    // since the last of +@all and -@all
+  /// The first arguments allowed by rules such as +select|0.
+  std::map<CommandId, std::vector<std::string>> first_args_;
+  std::vector<std::string> command_rules_;  // The rules applied since the last +@all or -@all.
   std::vector<KeyPattern> keys_;
   std::vector<std::string> channels_;
 };

@@ -12,48 +12,49 @@
 
 namespace kindred {
 
-/// Somebody who may log in, and what they may do then: the rules of Redis 7.0's ACL, and
-/// `ratelimit:N` and `bytelimit:N`, what they may ask of a node in a second.
-/// A plain value; a new one may not log in and may do nothing.
+/// An ACL user. It supports the rules of Redis 7.0 plus `ratelimit:N` and `bytelimit:N`, which
+/// limit requests and bytes per second on each node. This is a value type. A new user is disabled
+/// and has no permissions.
 class User {
  public:
   explicit User(std::string name) : name_(std::move(name)) {}
 
   const std::string& name() const { return name_; }
   bool is_enabled() const { return is_enabled_; }
-  /// Logs in with any password. As the default user: without logging in.
+  /// Returns whether any password is accepted. For the default user, AUTH is then optional.
   bool needs_no_password() const { return needs_no_password_; }
   std::span<const PasswordDigest> passwords() const { return passwords_; }
-  /// The root selector first; "(...)" add others.
+  /// Returns the root selector, followed by those added with "(...)" rules.
   std::span<const Selector> selectors() const { return selectors_; }
 
-  /// Takes one rule; a rule with a flaw changes nothing.
+  /// Applies one ACL rule. An invalid rule changes nothing.
   [[nodiscard]] RuleFlaw apply(std::string_view rule);
-  /// requirepass: the one password, or, where it is empty, none.
+  /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
   void set_only_password(std::string_view password);
 
-  /// Whether the password is one of this user's and the user is enabled. Takes as long for a wrong
-  /// as for a right one.
+  /// Returns whether the user is enabled and the password is correct. The check takes the same time
+  /// for correct and incorrect passwords.
   [[nodiscard]] bool admits(std::string_view password) const;
-  /// Whether the request may be run; of several selectors' refusals that of the one that came
-  /// nearest.
+  /// Checks whether the request is allowed. If all selectors deny it, returns the denial from the
+  /// selector that came closest to allowing it.
   [[nodiscard]] Refusal check(const CommandSpec& spec,
                               std::span<const std::string_view> args) const;
-  /// Whether it may use any key: those that SORT's patterns name are not known beforehand.
+  /// Returns whether the user may access every key. SORT with patterns requires this, because its
+  /// keys are not known in advance.
   bool may_use_all_keys() const {
     return std::any_of(selectors_.begin(), selectors_.end(),
                        [](const Selector& selector) { return selector.allows_all_keys(); });
   }
   bool may_listen(std::string_view channel, bool is_pattern) const;
   const RateLimits& limits() const { return limits_; }
-  /// What is taken of them here; the same one while the user's rules change.
+  /// Returns this node's rate meter for the user. The meter survives rule changes.
   RateMeter& meter() const { return *meter_.meter; }
   void share_meter(const User& other) { meter_ = other.meter_; }
   bool may_do_everything() const { return selectors_.front().allows_everything(); }
 
-  /// "on nopass": as rules make them, passwords apart.
+  /// Returns the user's flags in rule syntax, such as "on" and "nopass".
   std::vector<std::string_view> flags() const;
-  /// The rules that make this user out of a new one; passwords as digests.
+  /// Returns the rules that recreate this user. Passwords appear as digests.
   std::string rules_text() const;
 
   bool operator==(const User&) const = default;
@@ -70,18 +71,19 @@ class User {
   std::string name_;
   bool is_enabled_ = false;
   bool needs_no_password_ = false;
-  Payloads payloads_ = Payloads::kUnsaid;  // RESTORE checks payloads in any case
+  /// Kept for display only, because RESTORE always validates payloads.
+  Payloads payloads_ = Payloads::kUnsaid;
   std::vector<PasswordDigest> passwords_;
   std::vector<Selector> selectors_ = std::vector<Selector>(1);
   RateLimits limits_;
   SharedMeter meter_;
 };
 
-/// The words of `text` that stand between any of `blanks`; they point into it.
+/// Splits `text` at any of the characters in `blanks`. The results point into `text`.
 std::vector<std::string_view> words_of(std::string_view text, std::string_view blanks);
 
-/// The rules of a request or a line, in which a selector's parentheses may hold blanks: each
-/// becomes one rule. False where a parenthesis is not closed; `*unmatched` is where it begins.
+/// Converts words to rules, joining the words of each parenthesised selector into one rule. Returns
+/// false if a parenthesis is not closed, and sets `*unmatched` to the word that opened it.
 [[nodiscard]] bool join_selectors(std::span<const std::string_view> words,
                                   std::vector<std::string>* rules, std::string* unmatched);
 

@@ -10,9 +10,9 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kBlanks = " \t\r";  // between the words of a line
+constexpr std::string_view kBlanks = " \t\r";  // The word separators in a line.
 
-/// The rule, but for the password that it may hold: for logs and error texts.
+/// Returns the rule with any password redacted, for use in logs and error messages.
 std::string rule_without_secret(const std::string& rule) {
   if (!rule.empty() && (rule.front() == '>' || rule.front() == '<')) {
     return rule.substr(0, 1) + "(redacted)";
@@ -44,7 +44,7 @@ std::string unmatched_text(const std::string& begin) {
   return "Unmatched parenthesis in acl selector starting at '" + begin + "'.";
 }
 
-/// A user out of its rules and nothing else.
+/// Builds a new user from its rules. Returns an error message, or an empty string on success.
 std::string made_user(std::string_view name, std::span<const std::string_view> words,
                       std::optional<User>* made) {
   std::vector<std::string> rules;
@@ -61,7 +61,7 @@ std::string made_user(std::string_view name, std::span<const std::string_view> w
   return "";
 }
 
-/// As a line of a configuration or a file makes one: what is not said of it is as after `reset`.
+/// Builds a user from a line of a configuration or ACL file. The rules follow an implicit `reset`.
 std::string configured_user(std::string_view name, std::span<const std::string_view> words,
                             std::optional<User>* made) {
   std::vector<std::string_view> rules = {"reset"};

@@ -15,25 +15,25 @@ namespace kindred {
 
 inline constexpr std::string_view kDefaultUser = "default";
 
-/// All users of a node. A value; what sessions see are snapshots that nobody changes any more.
+/// All ACL users of a node. This is a value type, and sessions see immutable snapshots of it.
 class Users {
  public:
-  /// The default user alone, who may do everything without a password.
+  /// Creates only the default user, who has all permissions and needs no password.
   Users();
 
-  /// Null where there is none.
+  /// Returns the user with this name, or null if there is none.
   std::shared_ptr<const User> find(std::string_view name) const;
   const User& default_user() const { return *default_; }
   /// Whether clients have to log in before they may do anything.
   bool login_needed() const { return !default_->needs_no_password() || !default_->is_enabled(); }
 
-  /// Adds the user or replaces the one of its name.
+  /// Adds the user, replacing any user with the same name.
   void put(User user);
-  /// False where there is none; the default user stays.
+  /// Removes a user. Returns false if the user does not exist or is the default user.
   bool remove(std::string_view name);
   size_t size() const { return users_.size(); }
   std::vector<std::string> names() const;
-  /// "user alice on #... ~* &* +@all", by name.
+  /// Returns one line per user, sorted by name, such as "user alice on #... ~* &* +@all".
   std::vector<std::string> lines() const;
 
  private:
@@ -41,45 +41,46 @@ class Users {
   std::shared_ptr<const User> default_;
 };
 
-/// Applies the rules of ACL SETUSER to the user of that name, or to a new one: all or, with a reply
-/// line without '-' returned, none.
+/// Applies ACL SETUSER rules to the named user, creating it if necessary. On failure, changes
+/// nothing and returns an error reply without the leading '-'.
 [[nodiscard]] std::string set_user(Users& users, std::string_view name,
                                    std::span<const std::string_view> words);
 
-/// What ACL LOAD and ACL SAVE say where there is no ACL file.
+/// The reply to ACL LOAD and ACL SAVE if no ACL file is configured.
 inline constexpr std::string_view kNoAclFile =
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users "
     "via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
     "configuration file set) in order to store users in the Redis configuration.";
 
-/// A change of the users as a command asks for it.
+/// A change requested by ACL SETUSER, DELUSER, LOAD or SAVE.
 struct UserChange {
   enum class Kind : uint8_t { kSet, kDelete, kLoad, kSave };
   Kind kind = Kind::kSet;
-  std::string name;                // kSet
-  std::vector<std::string> words;  // kSet: rules; kDelete: names
+  std::string name;  // The user name, for kSet.
+  std::vector<std::string> words;  // The rules for kSet, or the user names for kDelete.
 };
-/// Carries out a kSet or kDelete. Returns the error line without '-', and then `users` is
-/// untouched; else `count` is how many it concerned.
+/// Applies a kSet or kDelete change and sets `*count` to the number of users affected. On failure,
+/// leaves `users` unchanged and returns an error reply without the leading '-'.
 [[nodiscard]] std::string apply_change(const UserChange& change, Users& users, uint64_t* count);
 
-/// Users who have limits keep what they have taken of them, where `before` had them.
+/// Transfers the rate meters in `before` to the rate-limited users of the same names, so that
+/// reloading users does not reset their consumption.
 void keep_meters(const Users& before, Users* users);
 
-/// `users` with what the cluster says of theirs: that comes first. Who has rules that this program
-/// does not know may do nothing.
+/// Returns `users` overridden by the users in the cluster configuration. A user whose rules this
+/// version cannot parse gets no permissions.
 [[nodiscard]] Users with_committed(Users users, const std::vector<CommittedUser>& committed);
-/// The other way: makes `committed` say of the users named what `users` has of them. False where
-/// they are too many or too long, and then it is untouched.
+/// Copies the named users from `users` into `committed`, recording missing ones as deleted. Returns
+/// false and changes nothing if there are too many users or a name or rule list is too long.
 [[nodiscard]] bool commit_users(const Users& users, std::span<const std::string> names,
                                 std::vector<CommittedUser>* committed);
 
-/// One `user` line of a configuration, its first word apart; such a user begins anew. Returns what
-/// is wrong, without secrets.
+/// Defines a user from the arguments of a `user` directive, replacing any earlier definition.
+/// Returns an error message with passwords redacted, or an empty string on success.
 [[nodiscard]] std::string add_configured_user(Users& users, std::span<const std::string> words);
 
-/// The text of an ACL file, users that it does not name are gone (but for the default user, who is
-/// as at first). Returns all that is wrong, and then `users` is untouched.
+/// Replaces `users` with the contents of an ACL file. If the file omits the default user, that user
+/// returns to its initial state. On failure, returns all errors and leaves `users` unchanged.
 [[nodiscard]] std::string load_users(std::string_view text, const std::string& path, Users* users);
 std::string file_text(const Users& users);
 

@@ -1,7 +1,7 @@
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 find_package(nlohmann_json REQUIRED)
 
-# The admin pages: from a request's head and what the node counts to a response. No sockets.
+# Parses HTTP requests and renders the admin pages. This module does not use sockets.
 kindred_room(kindred_admin
   CATCHING http_request.cc http_response.cc
   COLD metric_table.cc metrics.cc pages.cc

@@ -17,7 +17,7 @@ struct HttpRequestParser::Head {
 
   Head() {
     parser.header_limit(kHeadBytesMax);
-    parser.body_limit(UINT64_MAX);  // whether there may be a body is judged elsewhere
+    parser.body_limit(UINT64_MAX);  // route_request() rejects requests that have a body.
   }
 };
 
@@ -45,7 +45,7 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
           : parser.put(boost::asio::const_buffer(unread_.data(), unread_.size()), error);
   unread_.erase(0, taken);
   head_->bytes += taken;
-  // The parser's own limit is on the first line and on the fields, each by itself.
+  // Beast limits the request line and the header fields separately, so check their total too.
   if (error == http::error::header_limit || head_->bytes > kHeadBytesMax) {
     return Progress::kTooLarge;
   }

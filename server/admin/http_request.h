@@ -9,31 +9,31 @@
 
 namespace kindred {
 
-/// The head of an HTTP request, as far as the admin pages look at it.
+/// The parts of an HTTP request header that the admin pages use.
 struct HttpRequest {
   std::string method;
-  std::string path;           // without its query
-  std::string authorization;  // the header's value
+  std::string path;  // Excludes the query string.
+  std::string authorization;  // The value of the Authorization header.
   bool keeps_alive = false;
   bool has_body = false;
 };
 
-/// Name and password as the header's value has them in HTTP's Basic scheme (RFC 7617).
+/// The user name and password from an HTTP Basic Authorization header (RFC 7617).
 struct BasicCredentials {
   std::string user;
   std::string password;
 };
 std::optional<BasicCredentials> basic_credentials(std::string_view authorization);
 
-/// Reads the heads of requests as their bytes come (RFC 9112). One owner, one thread.
+/// An incremental parser for HTTP request headers (RFC 9112). This class is not thread-safe.
 class HttpRequestParser {
  public:
   static constexpr size_t kHeadBytesMax = 8192;
 
   enum class Progress : uint8_t {
-    kMore,      // bytes are missing
-    kRequest,   // `*request` is one; call next() for the one after it
-    kTooLarge,  // neither this nor anything after it can be read, as below
+    kMore,  // More input is needed.
+    kRequest,  // `*request` is complete. Call next() again for the following request.
+    kTooLarge,  // The header exceeds the limit. Parsing cannot continue after either error.
     kMalformed,
   };
 
@@ -42,7 +42,7 @@ class HttpRequestParser {
   HttpRequestParser(const HttpRequestParser&) = delete;
   HttpRequestParser& operator=(const HttpRequestParser&) = delete;
 
-  /// Bytes to be read; what a request leaves unread stays for the next one.
+  /// Appends input. Bytes beyond the current request are kept for the next one.
   void feed(std::string_view bytes) { unread_.append(bytes); }
   [[nodiscard]] Progress next(HttpRequest* request);
   size_t unread_bytes() const { return unread_.size(); }
@@ -50,7 +50,7 @@ class HttpRequestParser {
  private:
   struct Head;
 
-  std::unique_ptr<Head> head_;  // the one that is being read
+  std::unique_ptr<Head> head_;  // The request header being parsed.
   std::string unread_;
 };
 

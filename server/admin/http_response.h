@@ -10,14 +10,15 @@ struct HttpResponse {
   uint16_t status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
-  std::string extra;     // whole header lines, each with CR LF
-  bool delayed = false;  // it answers a wrong password: not before kWrongPasswordDelayMs
+  std::string extra;  // Additional header lines, each ending in CR LF.
+  /// Set after a wrong password, to delay the response by `kWrongPasswordDelayMs`.
+  bool delayed = false;
 };
 
-/// A page that consists of one line of `text`.
+/// Returns a plain-text response whose body is the single line `text`.
 HttpResponse plain_response(uint16_t status, std::string_view text);
 
-/// The bytes of a response: with `head_only` all but the body, as HEAD wants it.
+/// Serializes a response. `head_only` omits the body, as required for HEAD requests.
 std::string response_bytes(const HttpResponse& response, bool head_only, bool keeps_alive);
 
 }  // namespace kindred

@@ -17,7 +17,7 @@ std::string number_text(double value) {
   return text;
 }
 
-/// As label values are quoted.
+/// Quotes and escapes a label value.
 std::string quoted(std::string_view value) {
   std::string out = "\"";
   for (const char c : value) {
@@ -38,7 +38,7 @@ void head(std::string_view name, std::string_view type, std::string_view help, s
   out->append("\n# TYPE ").append(name).append(" ").append(type).append("\n");
 }
 
-/// `labels`: "a=\"b\"", or empty.
+/// Appends one sample line. `labels` is empty or has the form name="value".
 void sample(std::string_view name, std::string_view labels, double value, std::string* out) {
   out->append(name);
   if (!labels.empty()) {
@@ -61,14 +61,14 @@ void write_table(const NodeFigures& figures, std::string* out) {
 }
 
 void write_node(const NodeFigures& figures, std::string* out) {
-  head("kindred_node_info", "gauge", "Which node this is, and how it stores.", out);
+  head("kindred_node_info", "gauge", "The node's version, name, storage engine and durability.", out);
   sample("kindred_node_info",
          label("version", figures.version) + "," + label("node", figures.node_name) + "," +
              label("engine", figures.engine) + "," + label("durability", figures.durability),
          1, out);
 }
 
-/// How many keys there are of each class that INFO's histograms have.
+/// Writes a gauge with the number of keys in each bucket, using the buckets of INFO's histograms.
 void write_key_classes(std::string_view name, std::string_view by, std::string_view help,
                        const LiveCount::SiblingHistogram& keys, std::string* out) {
   static constexpr std::string_view kClasses[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
@@ -80,7 +80,7 @@ void write_key_classes(std::string_view name, std::string_view by, std::string_v
 
 void write_background(const NodeFigures& figures, std::string* out) {
   constexpr std::string_view kName = "kindred_background_bytes_total";
-  head(kName, "counter", "What background work moved, by its kind.", out);
+  head(kName, "counter", "Bytes processed by background work, by kind.", out);
   for (size_t work = 0; work < kBackgroundWorks; ++work) {
     sample(kName, label("work", kBackgroundWorkNames[work]),
            static_cast<double>(figures.sum.background.spent_bytes[work]), out);
@@ -89,7 +89,7 @@ void write_background(const NodeFigures& figures, std::string* out) {
 
 void write_errors(const NodeFigures& figures, std::string* out) {
   constexpr std::string_view kName = "kindred_errors_total";
-  head(kName, "counter", "Replies that were errors, by their first word.", out);
+  head(kName, "counter", "Error replies, by error prefix.", out);
   for (const SessionStats::Error& error : figures.sum.sessions.errors) {
     sample(kName, label("error", error.prefix), static_cast<double>(error.count), out);
   }
@@ -116,7 +116,8 @@ void write_command_counts(const NodeFigures& figures, std::string_view name, std
   });
 }
 
-/// Every other bound: they are powers of two, and each one is a series for each command.
+/// Writes a command's latency histogram. Only every second power-of-two bucket is exported, because
+/// each bucket costs one time series per command.
 void write_latency(const CommandSpec& spec, const LatencyHistogram& latency, std::string* out) {
   const std::string command = label("command", spec.name);
   bool is_told = true;
@@ -142,10 +143,10 @@ void write_commands(const NodeFigures& figures, std::string* out) {
   write_command_counts(figures, "kindred_command_rejected_total",
                        "Commands refused before they ran.", &SessionStats::Command::rejected, out);
   write_command_counts(figures, "kindred_command_failed_total",
-                       "Commands that ran and answered an error.", &SessionStats::Command::failed,
+                       "Commands that ran and returned an error.", &SessionStats::Command::failed,
                        out);
   head("kindred_command_duration_seconds", "histogram",
-       "From a command's start to its answer, waiting for quorums included.", out);
+       "Command latency, including the time spent waiting for quorums.", out);
   for_each_command([&](const CommandSpec& spec) {
     const auto& latency = figures.sum.sessions.commands[static_cast<size_t>(spec.id)].latency;
     if (latency.count() > 0) {
@@ -161,9 +162,9 @@ std::string metrics_text(const NodeFigures& figures) {
   write_node(figures, &out);
   write_table(figures, &out);
   write_key_classes("kindred_keys_by_siblings", "siblings",
-                    "Keys here by how many versions they have.", figures.sum.by_siblings, &out);
+                    "Keys on this node, by number of concurrent versions.", figures.sum.by_siblings, &out);
   write_key_classes("kindred_keys_by_clock_size", "entries",
-                    "Keys here by how many entries their clock has.", figures.sum.by_clock, &out);
+                    "Keys on this node, by number of version vector entries.", figures.sum.by_clock, &out);
   write_background(figures, &out);
   write_errors(figures, &out);
   write_commands(figures, &out);

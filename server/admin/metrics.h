@@ -10,24 +10,24 @@
 
 namespace kindred {
 
-/// What a node counts, for /metrics.
+/// The values from which the /metrics page is built.
 struct MetricFigures {
   const NodeFigures& node;
   ProcessFigures process;
 };
 
-/// A metric of one value.
+/// Describes a Prometheus metric without labels.
 struct MetricSpec {
   enum class Kind : uint8_t { kCounter, kGauge };
-  std::string_view name;  // in base units, a counter's ends in _total
+  std::string_view name;  // Names use base units, and counter names end in _total.
   Kind kind;
-  std::string_view info;  // the field of INFO that tells the same
+  std::string_view info;  // The INFO field that reports the same value.
   std::string_view help;
   double (*value)(const MetricFigures& figures);
 };
 std::span<const MetricSpec> metric_table();
 
-/// All metrics in Prometheus's text format 0.0.4: those of the table, and those with labels.
+/// Formats all metrics, with and without labels, in the Prometheus text format 0.0.4.
 std::string metrics_text(const NodeFigures& figures);
 
 }  // namespace kindred

@@ -15,14 +15,14 @@ namespace {
 
 constexpr AdminPageSpec kPages[] = {
     {AdminPage::kIndex, "/", "This list.", ""},
-    {AdminPage::kMetrics, "/metrics", "What INFO counts, for Prometheus.", "info"},
-    {AdminPage::kHealth, "/healthz", "200 while the process runs.", ""},
+    {AdminPage::kMetrics, "/metrics", "The INFO metrics in Prometheus format.", "info"},
+    {AdminPage::kHealth, "/healthz", "Returns 200 while the process is running.", ""},
     {AdminPage::kReadiness, "/readyz",
-     "200 while the node is there for clients, else 503 and the reason.", "info"},
+     "Returns 200 if the node is ready for clients, otherwise 503 with the reason.", "info"},
     {AdminPage::kRing, "/ring", "RING STATUS as JSON.", "ring|status"},
 };
 
-/// The user that the request names, where the password is right.
+/// Returns the authenticated user, or null if the credentials are missing or wrong.
 std::shared_ptr<const User> user_of(const HttpRequest& request, const Users& users) {
   const std::optional<BasicCredentials> given = basic_credentials(request.authorization);
   const std::shared_ptr<const User> user = given ? users.find(given->user) : nullptr;
@@ -36,7 +36,7 @@ bool may_run(const User& user, std::string_view command) {
 }
 
 HttpResponse ask_for_login(const HttpRequest& request) {
-  HttpResponse response = plain_response(401, "This page needs the name and password of a user");
+  HttpResponse response = plain_response(401, "This page requires a user name and password");
   response.extra = "WWW-Authenticate: Basic realm=\"Kindred\", charset=\"UTF-8\"\r\n";
   response.delayed = !request.authorization.empty();
   return response;
@@ -88,18 +88,18 @@ std::span<const AdminPageSpec> admin_pages() {
 
 AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) {
   if (request.method != "GET" && request.method != "HEAD") {
-    HttpResponse response = plain_response(405, "Only GET and HEAD are answered");
+    HttpResponse response = plain_response(405, "Only GET and HEAD are supported");
     response.extra = "Allow: GET, HEAD\r\n";
     return response;
   }
   if (request.has_body) {
-    return plain_response(413, "Requests have no bodies here");
+    return plain_response(413, "Request bodies are not supported");
   }
   const auto* const page =
       std::find_if(std::begin(kPages), std::end(kPages),
                    [&](const AdminPageSpec& spec) { return spec.path == request.path; });
   if (page == std::end(kPages)) {
-    return plain_response(404, "There is no such page; / lists those that there are");
+    return plain_response(404, "Page not found; see / for the list of pages");
   }
   if (access.needs_login && !page->command.empty()) {
     const std::shared_ptr<const User> user = user_of(request, *access.users);
@@ -107,7 +107,7 @@ AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) 
       return ask_for_login(request);
     }
     if (!may_run(*user, page->command)) {
-      return plain_response(403, "This user may not run the command that this page is for");
+      return plain_response(403, "This user lacks permission for the command behind this page");
     }
   }
   return page->page;
@@ -115,8 +115,8 @@ AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) 
 
 HttpResponse refuse_bytes(HttpRequestParser::Progress progress) {
   return progress == HttpRequestParser::Progress::kTooLarge
-             ? plain_response(431, "A request's head may have 8192 bytes")
-             : plain_response(400, "That is no request of HTTP/1.1");
+             ? plain_response(431, "The request header exceeds 8192 bytes")
+             : plain_response(400, "Malformed HTTP/1.1 request");
 }
 
 HttpResponse index_page() {
@@ -152,11 +152,11 @@ HttpResponse ring_page(std::string_view reply) {
   parser.feed(reply);
   Reply status;
   if (parser.next(status) != ReplyStatus::kReply || status.elements.size() != 1) {
-    return plain_response(503, "This node is in no cluster yet");
+    return plain_response(503, "This node is not in a cluster yet");
   }
   HttpResponse response;
   response.content_type = "application/json";
-  // Names may hold any bytes; JSON may not.
+  // Names may contain arbitrary bytes, but JSON requires UTF-8, so replace invalid sequences.
   response.body = json_of(status.elements.front())
                       .dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) +
                   "\n";

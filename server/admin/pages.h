@@ -19,31 +19,31 @@ struct AdminPageSpec {
   AdminPage page;
   std::string_view path;
   std::string_view what;
-  /// Who may see it may run this command; none: whoever asks.
+  /// The command that a user must be allowed to run to see the page, or empty for a public page.
   std::string_view command;
 };
 std::span<const AdminPageSpec> admin_pages();
 
-/// Whom a node's pages are for.
+/// The access control settings for the admin pages.
 struct AdminAccess {
   const Users* users = nullptr;
-  bool needs_login = false;  // pages that have a command ask for a user who may run it
+  bool needs_login = false;  // Whether pages that are not public require authentication.
 };
 
-/// A request that leads to a page, or the response that it gets instead.
+/// The result of routing a request: either the page to serve or an error response.
 using AdminRoute = std::variant<AdminPage, HttpResponse>;
 [[nodiscard]] AdminRoute route_request(const HttpRequest& request, const AdminAccess& access);
 
-/// The response to bytes that are no request that could be read.
+/// Returns the error response for a malformed or oversized request.
 [[nodiscard]] HttpResponse refuse_bytes(HttpRequestParser::Progress progress);
 
-/// The pages; each but the first two needs what the node knew at one moment.
+/// These functions render the pages. All but the first two need a snapshot of the node's state.
 [[nodiscard]] HttpResponse index_page();
 [[nodiscard]] HttpResponse health_page();
-/// `why_not`: empty where the node is ready for clients.
+/// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
 [[nodiscard]] HttpResponse readiness_page(std::string_view why_not);
 [[nodiscard]] HttpResponse metrics_page(const NodeFigures& figures);
-/// `reply`: RING STATUS in RESP3; empty where the node is in no cluster yet.
+/// `reply` is the RESP3 reply to RING STATUS, or empty if the node has not joined a cluster yet.
 [[nodiscard]] HttpResponse ring_page(std::string_view reply);
 
 }  // namespace kindred

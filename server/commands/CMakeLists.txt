@@ -1,4 +1,4 @@
-# A command has one home: its row, its arguments and its replies.
+# Each source file holds the table entries, argument parsing and replies of its commands.
 kindred_room(kindred_commands
   WARM bitmaps.cc blocking_move.cc connection.cc elements.cc exec.cc gather.cc geo.cc geo_search.cc hashes.cc hyperloglogs.cc
        key_wait.cc keys.cc lcs.cc list_pops.cc lists.cc move_element.cc options.cc pop_first.cc pubsub.cc

@@ -54,7 +54,7 @@ void write_bulks(ReplyWriter& reply, const std::vector<std::string>& texts) {
   }
 }
 
-/// The part of ACL GETUSER that each selector has.
+/// Writes one selector's fields for ACL GETUSER.
 void write_selector(ReplyWriter& reply, const Selector& selector) {
   reply.bulk("commands");
   reply.bulk(selector.commands_text());
@@ -288,7 +288,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Lists the categories of commands, or the commands of one.",
+     .summary = "Lists the ACL categories, or the commands in one category.",
      .syntax = "[categoryname]"},
     {.name = "acl|deluser",
      .id = CommandId::kAclDeluser,
@@ -298,7 +298,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .flags = kManage,
      .group = "server",
      .since = "6.0.0",
-     .complexity = "O(1) a user",
+     .complexity = "O(1) for each user",
      .summary = "Deletes users and closes their connections.",
      .syntax = "username [username ...]"},
     {.name = "acl|dryrun",
@@ -309,7 +309,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Tells whether a user may run a command, without running it.",
+     .summary = "Checks whether a user may run a command, without running it.",
      .syntax = "username command [arg [arg ...]]"},
     {.name = "acl|genpass",
      .id = CommandId::kAclGenpass,
@@ -319,7 +319,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Makes a random password of 256 bits, or so many as are asked for.",
+     .summary = "Generates a random password, by default of 256 bits.",
      .syntax = "[bits]"},
     {.name = "acl|getuser",
      .id = CommandId::kAclGetuser,
@@ -329,7 +329,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(N) in the number of the user's rules",
-     .summary = "Tells the rules of a user.",
+     .summary = "Returns the rules of a user.",
      .syntax = "username"},
     {.name = "acl|help",
      .id = CommandId::kAclHelp,
@@ -348,7 +348,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(N) in the number of users",
-     .summary = "Lists the users with their rules, as an ACL file has them."},
+     .summary = "Lists the users and their rules in ACL file format."},
     {.name = "acl|load",
      .id = CommandId::kAclLoad,
      .run = run_acl_load,
@@ -358,7 +358,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(N) in the number of users",
-     .summary = "Takes the users anew from the ACL file, all or none."},
+     .summary = "Reloads the users from the ACL file. Nothing changes if the file has errors."},
     {.name = "acl|log",
      .id = CommandId::kAclLog,
      .run = run_acl_log,
@@ -367,7 +367,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Lists what was refused to whom, the newest first, or forgets it.",
+     .summary = "Lists recent ACL denials, newest first, or clears the log.",
      .syntax = "[count | RESET]"},
     {.name = "acl|save",
      .id = CommandId::kAclSave,
@@ -388,7 +388,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(N) in the number of rules",
-     .summary = "Makes a user, or changes what one may do.",
+     .summary = "Creates a user or changes a user's rules.",
      .syntax = "username [rule [rule ...]]"},
     {.name = "acl|users",
      .id = CommandId::kAclUsers,
@@ -407,7 +407,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the name of the connection's user."},
+     .summary = "Returns the name of the connection's user."},
 };
 
 constexpr CommandSpec kAclCommands[] = {
@@ -417,7 +417,7 @@ constexpr CommandSpec kAclCommands[] = {
      .group = "server",
      .since = "6.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Manages users and what they may do.",
+     .summary = "Manages users and their permissions.",
      .subcommands = kAclSubcommands},
 };
 

@@ -1,4 +1,4 @@
-// RING BACKUP.
+// Implements RING BACKUP.
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kNameBytesMax = 64;
 
-/// It becomes a directory's name.
+/// Returns whether a backup name is safe to use as a directory name.
 bool is_name(std::string_view name) {
   return !name.empty() && name.size() <= kNameBytesMax && name.front() != '.' &&
          std::all_of(name.begin(), name.end(), [](char c) {
@@ -23,7 +23,7 @@ bool is_name(std::string_view name) {
          });
 }
 
-/// One entry a member.
+/// Backs up all cluster members and replies with one entry for each.
 class Backup final : public Task {
  public:
   explicit Backup(std::string name) : name_(std::move(name)) {}
@@ -55,8 +55,7 @@ void run_ring_backup(Call& call) {
   const std::string_view name = call.arg(2);
   if (!is_name(name)) {
     return call.error(
-        "ERR a backup's name is of letters, digits, '-', '_' and '.', does not begin with '.', and "
-        "has at most 64 characters");
+        "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must not start with '.'");
   }
   call.start(std::make_unique<Backup>(std::string(name)));
 }

@@ -14,7 +14,7 @@
 #include "server/commands/read.h"
 #include "server/commands/stages.h"
 
-// Bitmaps: commands on the bits of a string.
+// Implements the bitmap commands, which operate on the bits of a string.
 
 namespace kindred {
 
@@ -26,7 +26,8 @@ constexpr std::string_view kBadBitType =
     "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
     "is.";
 
-/// A bit's place. `#n` counts in integers of `hash_bits`, where that is not 0.
+/// Parses a bit offset. If `takes_hash` is set, "#n" means n times `bits`. On failure, writes an
+/// error reply and returns nullopt.
 std::optional<uint64_t> bit_offset(Call& call, std::string_view text, unsigned bits,
                                    bool takes_hash) {
   const bool hash = takes_hash && !text.empty() && text.front() == '#';
@@ -51,7 +52,7 @@ void tell_first_result(Call& call, Outcome& outcome) {
   }
   std::vector<BitfieldResult> results;
   if (!decode_results(outcome.value.bytes(), &results) || results.empty()) {
-    call.error("ERR the coordinator's answer could not be read");
+    call.error("ERR could not decode the response from the coordinating node");
     return;
   }
   call.reply().integer(results.front().value_or(0));
@@ -63,13 +64,13 @@ void tell_bitfield_results(Call& call, Outcome& outcome) {
   }
   std::vector<BitfieldResult> results;
   if (!decode_results(outcome.value.bytes(), &results)) {
-    call.error("ERR the coordinator's answer could not be read");
+    call.error("ERR could not decode the response from the coordinating node");
     return;
   }
   write_results(results, call.reply());
 }
 
-/// "i16", "u8" into sign and width.
+/// Parses a BITFIELD type such as "i16" or "u8" into its signedness and width.
 bool take_encoding(Call& call, std::string_view text, BitfieldOp* op) {
   const bool is_signed = !text.empty() && text.front() == 'i';
   const bool known = is_signed || (!text.empty() && text.front() == 'u');
@@ -96,7 +97,7 @@ std::optional<BitfieldOp::Overflow> overflow_word(std::string_view text) {
   return std::nullopt;
 }
 
-/// Reads the operations that follow the key.
+/// Parses the subcommands of BITFIELD.
 class BitfieldWords {
  public:
   std::optional<std::vector<BitfieldOp>> read(Call& call) {
@@ -116,7 +117,8 @@ class BitfieldWords {
   }
 
  private:
-  /// How many arguments the operation at `index` has; 0: the error is written.
+  /// Parses the subcommand at `index`. Returns the number of arguments consumed, or 0 after writing
+  /// an error reply.
   size_t take(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     const size_t more = call.arg_count() - 1 - index;
@@ -172,8 +174,8 @@ class BitfieldWords {
 
 // --- BITCOUNT, BITPOS ---
 
-/// [start [end [BYTE|BIT]]] at `index`, as the text of what is wrong with it, if anything is: Redis
-/// says so only of keys that exist.
+/// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any. The error is not
+/// written yet, because Redis reports it only if the key exists.
 std::string_view take_bit_range(Call& call, size_t index, StringQuestion* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
@@ -203,7 +205,8 @@ std::string_view take_bit_range(Call& call, size_t index, StringQuestion* range)
   return {};
 }
 
-/// `wrong`: what is wrong with the range, if anything is. A missing key has no range to be wrong.
+/// Runs the query. If `wrong` holds a range error, replies with that error unless the key is
+/// missing.
 void ask_or_refuse(Call& call, const StringQuestion& question, std::string_view wrong) {
   if (wrong.empty()) {
     ask_string(call, question);
@@ -384,7 +387,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "bitmap",
      .since = "2.6.0",
-     .complexity = "O(N) in the length of the part",
+     .complexity = "O(N) in the length of the range",
      .summary = "Counts the bits that are set in a value.",
      .syntax = "key [start end [BYTE | BIT]]"},
     {.name = "bitfield",
@@ -401,7 +404,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .group = "bitmap",
      .since = "3.2.0",
      .complexity = "O(1) for each operation",
-     .summary = "Reads, sets and adds to integers of any width within a value.",
+     .summary = "Reads, sets and increments integer fields within a string.",
      .syntax = "key [<GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset "
                "value | INCRBY encoding offset increment>> ...]"},
     {.name = "bitfield_ro",
@@ -415,7 +418,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .group = "bitmap",
      .since = "6.0.0",
      .complexity = "O(1) for each operation",
-     .summary = "Reads integers of any width out of a value.",
+     .summary = "Reads integer fields from a string.",
      .syntax = "key [GET encoding offset ...]"},
     {.name = "bitop",
      .id = CommandId::kBitop,
@@ -433,8 +436,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .group = "bitmap",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the longest value",
-     .summary =
-         "Combines values bit by bit into another key. Reads and write are one request each.",
+     .summary = "Performs a bitwise operation on strings and stores the result.",
      .syntax = "<AND | OR | XOR | NOT> destkey key [key ...]"},
     {.name = "bitpos",
      .id = CommandId::kBitpos,
@@ -446,7 +448,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "bitmap",
      .since = "2.8.7",
-     .complexity = "O(N) in the length of the part",
+     .complexity = "O(N) in the length of the range",
      .summary = "Finds the first bit that is set or clear.",
      .syntax = "key bit [start [end [BYTE | BIT]]]"},
     {.name = "getbit",
@@ -460,7 +462,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .group = "bitmap",
      .since = "2.2.0",
      .complexity = "O(1)",
-     .summary = "Answers a bit of a value.",
+     .summary = "Returns the bit at an offset in a string.",
      .syntax = "key offset"},
     {.name = "setbit",
      .id = CommandId::kSetbit,
@@ -476,7 +478,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .group = "bitmap",
      .since = "2.2.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Sets or clears a bit of a value and answers what it was.",
+     .summary = "Sets or clears a bit in a string and returns its previous value.",
      .syntax = "key offset value"},
 };
 

@@ -89,7 +89,8 @@ void start_blocking_move(Call& call, uint64_t timeout_ms) {
       {&call.spec(), input->queue.args_of(0), session.database(), RespVersion::kResp2}};
   Footprint footprint;
   footprint.add(call.hub().layout(), session.database(), call.spec(), call.args());
-  footprint.home = session.key(call.arg(1));  // its leader keeps the queue of waiting clients
+  // The leader of the source key keeps the queue of blocked clients.
+  footprint.home = session.key(call.arg(1));
   call.start(std::make_unique<BlockingMove>(session, std::move(input), footprint, timeout_ms));
 }
 

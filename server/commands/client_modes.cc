@@ -8,13 +8,13 @@
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
 
-// What CLIENT turns on and off, as far as there is such a thing here.
+// Implements CLIENT NO-EVICT, NO-TOUCH and UNBLOCK.
 
 namespace kindred {
 
 namespace {
 
-/// CLIENT UNBLOCK: the client may be any worker's.
+/// Implements CLIENT UNBLOCK. The target client may belong to any worker.
 class UnblockClient final : public Task {
  public:
   UnblockClient(uint64_t id, WaitEnd end) : id_(id), end_(end) {}
@@ -48,7 +48,7 @@ void run_client_noevict(Call& call) {
   call.reply().ok();
 }
 
-/// No read leaves a trace, so it holds anyway.
+/// Kindred does not record access times, so this setting has no effect.
 void run_client_notouch(Call& call) {
   if (is_word(call.arg(2), "on") || is_word(call.arg(2), "off")) {
     call.reply().ok();

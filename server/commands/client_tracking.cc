@@ -1,4 +1,4 @@
-// CLIENT TRACKING and its relatives: client-side caching.
+// Implements CLIENT TRACKING and the other commands for client-side caching.
 #include <algorithm>
 #include <iterator>
 #include <memory>
@@ -22,13 +22,14 @@ constexpr std::string_view kNoOverlap = "'. Prefixes for a single client must no
 constexpr std::string_view kNoSwitch =
     " before disabling tracking for this client, and then re-enabling it with a different mode.";
 
-/// Finds the client that is to be told, which may be any worker's, and then waits until all nodes
-/// know that this one wants their changes.
+/// Looks up the REDIRECT target on all workers and enables tracking. It then waits until all nodes
+/// know that they must send their key changes to this node.
 class StartTracking final : public Task {
  public:
   explicit StartTracking(TrackingOptions options) : options_(std::move(options)) {}
 
-  bool holds_arguments() const override { return true; }  // nothing may be read before
+  // Later commands must wait, so that nothing is read before tracking is active.
+  bool holds_arguments() const override { return true; }
 
   void start(Call& call) override {
     if (options_.redirect == 0) {
@@ -62,7 +63,8 @@ class StartTracking final : public Task {
   bool is_on_ = false;
 };
 
-/// `prefixes` gets them as they were given. Nothing where the error is written.
+/// Parses the options, and stores the PREFIX arguments in `prefixes` unchecked. On failure, writes
+/// an error reply and returns nullopt.
 std::optional<TrackingOptions> tracking_options(Call& call, std::vector<std::string>* prefixes) {
   TrackingOptions options;
   for (size_t i = 3; i < call.arg_count(); ++i) {
@@ -97,7 +99,8 @@ std::optional<TrackingOptions> tracking_options(Call& call, std::vector<std::str
   return options;
 }
 
-/// `before`: null where the client did not track. Empty where all goes together.
+/// Returns the error for an invalid combination of options, or an empty string. `before` holds the
+/// client's current options, or is null if tracking is off.
 std::string modes_error(const TrackingOptions& options, bool has_prefixes,
                         const TrackingOptions* before) {
   if (has_prefixes && !options.broadcasts) {
@@ -119,7 +122,8 @@ std::string modes_error(const TrackingOptions& options, bool has_prefixes,
   return {};
 }
 
-/// One that begins with `prefix`, or that `prefix` begins with; null: none.
+/// Returns an entry that starts with `prefix` or is itself a prefix of it, or null if there is
+/// none.
 const std::string* overlapping(const Prefixes& among, const std::string& prefix) {
   const auto above = among.lower_bound(prefix);
   if (above != among.begin() && prefix.starts_with(*std::prev(above))) {

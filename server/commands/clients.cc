@@ -15,7 +15,8 @@ namespace kindred {
 
 namespace {
 
-/// What CLIENT LIST and CLIENT KILL call the kinds of connection. Ours are normal, or listen.
+/// Returns whether `text` is one of Redis's client types. Only "normal" and "pubsub" occur in
+/// Kindred.
 bool is_client_type(std::string_view text) {
   for (const std::string_view type : {"normal", "master", "slave", "replica", "pubsub"}) {
     if (is_word(text, type)) {
@@ -25,14 +26,14 @@ bool is_client_type(std::string_view text) {
   return false;
 }
 
-/// The filters of CLIENT KILL and CLIENT LIST; empty ones let everybody pass.
+/// The filters of CLIENT KILL and CLIENT LIST. An empty filter matches every client.
 struct ClientFilter {
   std::vector<uint64_t> ids;
   std::string peer_address;
   std::string local_address;
   std::string user;
   bool nobody = false;
-  std::optional<bool> listens;  // TYPE pubsub or normal
+  std::optional<bool> listens;  // True for TYPE pubsub, and false for TYPE normal.
   bool skip_me = true;
 
   bool passes(const Session& session) const {
@@ -56,7 +57,7 @@ bool take_type(Call& call, std::string_view type, ClientFilter* filter) {
   return true;
 }
 
-/// One pair of CLIENT KILL's new form; false where the error is written.
+/// Parses one filter of CLIENT KILL. On failure, writes an error reply and returns false.
 bool take_kill_pair(Call& call, std::string_view name, std::string_view value,
                     ClientFilter* filter) {
   if (is_word(name, "id")) {
@@ -132,7 +133,7 @@ std::optional<ClientFilter> list_filter(Call& call) {
   return std::nullopt;
 }
 
-/// CLIENT LIST: the lines of all workers' clients, the oldest client first.
+/// Implements CLIENT LIST, which lists the clients of all workers, oldest first.
 class ListClients final : public Task {
  public:
   explicit ListClients(ClientFilter filter) : filter_(std::move(filter)) {}
@@ -174,7 +175,7 @@ class ListClients final : public Task {
   ClientFilter filter_;
 };
 
-/// CLIENT KILL: a client that ends itself still hears the answer.
+/// Implements CLIENT KILL. A client that kills itself still receives the reply.
 class KillClients final : public Task {
  public:
   KillClients(ClientFilter filter, bool tells_count)
@@ -255,7 +256,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Says whether the keys of the next command are tracked.",
+     .summary = "Controls whether the keys of the next command are tracked.",
      .syntax = "<YES | NO>"},
     {.name = "client|getname",
      .id = CommandId::kClientGetname,
@@ -266,7 +267,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "2.6.9",
      .complexity = "O(1)",
-     .summary = "Answers the name that the connection gave itself."},
+     .summary = "Returns the name of the connection."},
     {.name = "client|getredir",
      .id = CommandId::kClientGetredir,
      .run = run_client_getredir,
@@ -276,7 +277,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the client that invalidations go to; 0: this one; -1: it tracks nothing."},
+     .summary = "Returns the id of the client that receives invalidations, 0 if they are not redirected, or -1 if tracking is off."},
     {.name = "client|help",
      .id = CommandId::kClientHelp,
      .run = run_help,
@@ -296,7 +297,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "5.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the id of the connection."},
+     .summary = "Returns the id of the connection."},
     {.name = "client|info",
      .id = CommandId::kClientInfo,
      .run = run_client_info,
@@ -306,7 +307,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Answers what CLIENT LIST says of this connection.",
+     .summary = "Returns the CLIENT LIST entry of this connection.",
      .tips = "nondeterministic_output"},
     {.name = "client|kill",
      .id = CommandId::kClientKill,
@@ -319,7 +320,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "2.4.0",
      .complexity = "O(N) in the number of connections",
-     .summary = "Closes connections: one by address, or all that pass the filters.",
+     .summary = "Closes one connection by address, or all connections that match the filters.",
      .syntax = "<ip:port | [ID client-id] [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] "
                "[USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no]>"},
     {.name = "client|list",
@@ -332,7 +333,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "2.4.0",
      .complexity = "O(N) in the number of connections",
-     .summary = "Lists the open connections of this node, a line each.",
+     .summary = "Lists the open connections of this node, one per line.",
      .syntax = "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
      .tips = "nondeterministic_output"},
     {.name = "client|no-evict",
@@ -345,7 +346,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Answers OK: no client is let go for want of memory.",
+     .summary = "Controls whether the connection is exempt from maxmemory-clients eviction.",
      .syntax = "<ON | OFF>"},
     {.name = "client|no-touch",
      .id = CommandId::kClientNoTouch,
@@ -356,7 +357,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "7.2.0",
      .complexity = "O(1)",
-     .summary = "Answers OK: reading a key leaves no trace anyway.",
+     .summary = "Has no effect, because Kindred does not record when keys are read.",
      .syntax = "<ON | OFF>"},
     {.name = "client|pause",
      .id = CommandId::kClientPause,
@@ -369,7 +370,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "2.9.50",
      .complexity = "O(1)",
-     .summary = "Lets commands wait for a while.",
+     .summary = "Suspends commands on this node for a number of milliseconds.",
      .syntax = "timeout [WRITE | ALL]"},
     {.name = "client|reply",
      .id = CommandId::kClientReply,
@@ -414,7 +415,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Client-side caching: tells when keys change, at whichever node.",
+     .summary = "Controls invalidation messages for client-side caching. They cover changes made through any node.",
      .syntax =
          "<ON | OFF> [REDIRECT client-id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]"},
     {.name = "client|trackinginfo",
@@ -426,7 +427,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Answers how the connection tracks keys."},
+     .summary = "Returns the connection's client-side caching settings."},
     {.name = "client|unblock",
      .id = CommandId::kClientUnblock,
      .run = run_client_unblock,
@@ -437,7 +438,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "5.0.0",
      .complexity = "O(1)",
-     .summary = "Answers 0: no command blocks.",
+     .summary = "Unblocks a client of this node that is waiting in a blocking command.",
      .syntax = "client-id [TIMEOUT | ERROR]"},
     {.name = "client|unpause",
      .id = CommandId::kClientUnpause,
@@ -460,7 +461,7 @@ constexpr CommandSpec kClientsCommands[] = {
      .group = "connection",
      .since = "2.4.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Inspects and steers client connections.",
+     .summary = "Inspects and manages client connections.",
      .subcommands = kClientSubcommands},
 };
 

@@ -16,9 +16,9 @@ namespace kindred {
 
 namespace {
 
-/// What the answers about the cluster are made of, as of one moment.
+/// A snapshot of the cluster, from which the CLUSTER subcommands build their replies.
 struct View {
-  const ClusterDocument* cluster = nullptr;  // null: in none yet
+  const ClusterDocument* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
   std::vector<MemberStatus> statuses;
   std::vector<HeldRange> ranges;
@@ -31,7 +31,8 @@ View view_of(Call& call) {
   view.statuses = call.service().member_statuses();
   if (view.cluster != nullptr) {
     view.ranges = held_ranges(view.cluster->ring, call.service().first_live_holders());
-    // The node's opinion may be newer or older than the document by one change.
+    // Skip unknown nodes, because the liveness data may be one change ahead of or behind this
+    // cluster configuration.
     std::erase_if(view.ranges, [&](const HeldRange& range) {
       return view.cluster->find_member(range.holder) == nullptr;
     });
@@ -49,7 +50,8 @@ size_t ranges_of(const View& view, NodeId id) {
                     [&](const HeldRange& range) { return range.holder == id; }));
 }
 
-/// "<id> ip:port@cport flags master - ping pong epoch link-state range ...\n"
+/// Formats a CLUSTER NODES line:
+/// "<id> ip:port@cport flags master - ping pong epoch link-state range ..."
 std::string node_line(const View& view, const Member& member) {
   const MemberStatus status = status_of(view.statuses, member.id);
   const bool up = is_up(view, member);
@@ -82,7 +84,7 @@ void write_slot_node(ReplyWriter& reply, const Member& member) {
   reply.bulk(member.client_address.host);
   reply.integer(member.client_address.port);
   reply.bulk(node_name_hex(member.id));
-  reply.map(0);  // further ways to name the node: none
+  reply.map(0);  // There is no additional networking metadata, such as a hostname.
 }
 
 void write_shard(ReplyWriter& reply, const View& view, const Member& member) {
@@ -148,7 +150,7 @@ std::string cluster_info_text(const View& view) {
   return text;
 }
 
-/// A slot's number, or nothing with the error written.
+/// Parses a hash slot number. On failure, writes an error reply and returns nullopt.
 std::optional<uint16_t> slot_argument(Call& call, size_t index) {
   const auto slot = integer_argument(call, index);
   if (!slot) {
@@ -286,7 +288,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .flags = {CommandFlag::kStale},
      .group = "cluster",
      .since = "3.0.0",
-     .complexity = "O(N) in the number of keys asked for",
+     .complexity = "O(N) in the number of keys requested",
      .summary = "Lists keys of a slot on this node.",
      .syntax = "slot count",
      .tips = "nondeterministic_output"},
@@ -317,7 +319,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(N) in the length of the key",
-     .summary = "Answers the slot of a key.",
+     .summary = "Returns the slot of a key.",
      .syntax = "key-name"},
     {.name = "cluster|myid",
      .id = CommandId::kClusterMyid,
@@ -327,7 +329,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the id of this node."},
+     .summary = "Returns the id of this node."},
     {.name = "cluster|nodes",
      .id = CommandId::kClusterNodes,
      .run = run_cluster_nodes,
@@ -336,7 +338,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(N) in the number of nodes",
-     .summary = "Lists the nodes and their slots, a line each.",
+     .summary = "Lists the nodes and their slots, one per line.",
      .tips = "nondeterministic_output"},
     {.name = "cluster|shards",
      .id = CommandId::kClusterShards,
@@ -346,7 +348,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .group = "cluster",
      .since = "7.0.0",
      .complexity = "O(N) in the number of nodes",
-     .summary = "Lists the slot ranges with the node to ask for each.",
+     .summary = "Lists each node with the slot ranges that it serves.",
      .tips = "nondeterministic_output"},
     {.name = "cluster|slots",
      .id = CommandId::kClusterSlots,
@@ -356,7 +358,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(N) in the number of slot ranges",
-     .summary = "Lists the slot ranges with the node to ask for each, as older clients read it.",
+     .summary = "Lists each slot range with the node that serves it.",
      .tips = "nondeterministic_output",
      .deprecated_since = "7.0.0",
      .replaced_by = "CLUSTER SHARDS"},
@@ -372,14 +374,14 @@ constexpr CommandSpec kClusterCommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Accepted for the sake of cluster clients; changes nothing."},
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
     {.name = "cluster",
      .id = CommandId::kCluster,
      .arity = -2,
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Shows the ring in the shape of a Redis Cluster.",
+     .summary = "Describes the cluster in the format that Redis Cluster clients expect.",
      .subcommands = kClusterSubcommands},
     {.name = "readonly",
      .id = CommandId::kReadonly,
@@ -390,7 +392,7 @@ constexpr CommandSpec kClusterCommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Accepted for the sake of cluster clients; changes nothing."},
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
     {.name = "readwrite",
      .id = CommandId::kReadwrite,
      .run = run_ok,
@@ -400,7 +402,7 @@ constexpr CommandSpec kClusterCommands[] = {
      .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Accepted for the sake of cluster clients; changes nothing."},
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
 };
 
 }  // namespace

@@ -12,9 +12,9 @@ namespace kindred {
 
 namespace {
 
-/// False where the error is written.
+/// Logs the client in. On failure, writes an error reply and returns false.
 bool authenticate(Call& call, std::string_view name, std::string_view password) {
-  // An unknown user takes as long as a wrong password.
+  // Check an unknown user against a dummy, so that timing does not reveal which users exist.
   static const User kNobody{std::string()};
   const std::shared_ptr<const User> user = call.hub().users().find(name);
   if (!(user != nullptr ? *user : kNobody).admits(password)) {
@@ -64,9 +64,9 @@ void tell_hello(Call& call) {
   reply.array(0);
 }
 
-/// What HELLO asks for after the version.
+/// The argument indexes of HELLO's options, or 0 for an option that is absent.
 struct HelloOptions {
-  size_t auth = 0;  // index of the user's name; the password follows
+  size_t auth = 0;  // The index of the user name, which the password follows.
   size_t name = 0;
 };
 
@@ -93,7 +93,7 @@ void run_ping(Call& call) {
     call.error(arity_error(call.spec()));
   } else if (!call.session().listened().empty() &&
              call.session().resp_version() == RespVersion::kResp2) {
-    // A RESP2 client that listens gets nothing but arrays.
+    // A subscribed RESP2 client expects every reply to be an array.
     call.reply().array(2);
     call.reply().bulk("pong");
     call.reply().bulk(call.arg_count() == 2 ? call.arg(1) : std::string_view());
@@ -192,7 +192,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers its argument.",
+     .summary = "Returns its argument.",
      .syntax = "message"},
     {.name = "hello",
      .id = CommandId::kHello,
@@ -205,8 +205,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Chooses the protocol version, may log in and name the connection, and describes "
-                "the server.",
+     .summary = "Selects the protocol version and describes the server. It can also authenticate and name the connection.",
      .syntax = "[protover [AUTH username password] [SETNAME clientname]]"},
     {.name = "ping",
      .id = CommandId::kPing,
@@ -217,7 +216,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers PONG, or its argument.",
+     .summary = "Returns PONG, or its argument.",
      .syntax = "[message]",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "quit",
@@ -231,7 +230,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Closes the connection after an OK."},
+     .summary = "Replies OK and closes the connection."},
     {.name = "reset",
      .id = CommandId::kReset,
      .run = run_reset,
@@ -243,7 +242,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Puts the connection back to how it was when it was opened."},
+     .summary = "Resets the connection to its initial state."},
 };
 
 }  // namespace

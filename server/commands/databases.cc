@@ -16,13 +16,13 @@ namespace kindred {
 
 namespace {
 
-/// One question to the node, answered by a number, by OK or by an error.
+/// Makes one NodeService request and replies with its result: an integer, OK or an error.
 class AskNode final : public Task {
  public:
   explicit AskNode(std::function<void(NodeService&, ClientToken)> ask) : ask_(std::move(ask)) {}
 
   void start(Call& call) override { call.ask_service(ask_); }
-  bool holds_arguments() const override { return true; }  // commands behind it wait
+  bool holds_arguments() const override { return true; }  // Later commands must wait for this one.
   void number_done(Call& call, uint64_t number) override {
     if (const StoreOverlay* const overlay = call.session().store_overlay()) {
       number = overlay->corrected_count(call.database_id(), number);
@@ -97,7 +97,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Counts the keys of the chosen database, in the whole cluster.",
+     .summary = "Counts the keys of the selected database across the whole cluster.",
      .tips = "request_policy:all_shards response_policy:agg_sum"},
     {.name = "flushall",
      .id = CommandId::kFlushall,
@@ -124,7 +124,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
-     .summary = "Deletes every key of the chosen database.",
+     .summary = "Deletes every key of the selected database.",
      .syntax = "[ASYNC | SYNC]",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "select",
@@ -137,7 +137,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Chooses the database, 0 to 15.",
+     .summary = "Selects a database from 0 to 15.",
      .syntax = "index"},
     {.name = "swapdb",
      .id = CommandId::kSwapdb,
@@ -150,7 +150,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Exchanges the numbers of two databases, for the clients of all nodes.",
+     .summary = "Swaps two databases across the whole cluster.",
      .syntax = "index1 index2"},
 };
 

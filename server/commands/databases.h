@@ -9,13 +9,13 @@
 
 namespace kindred {
 
-/// The number of a database at that argument. Nothing where the error is written: `not_a_number`,
-/// if given, where it is none.
+/// Parses a database number. On failure, writes an error reply and returns nullopt. `not_a_number`
+/// overrides the error text for a non-integer.
 [[nodiscard]] std::optional<uint8_t> database_argument(Call& call, size_t index,
                                                        std::string_view not_a_number = {});
 
-/// For commands on all keys of the session's database. True, with the error written, while some of
-/// them lie at two places.
+/// If keys of the session's database are being migrated, writes an error reply and returns true.
+/// Commands such as SCAN and DBSIZE could otherwise see a key twice.
 [[nodiscard]] bool refuse_while_carried(Call& call);
 
 }  // namespace kindred

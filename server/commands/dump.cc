@@ -18,7 +18,7 @@
 #include "server/commands/read.h"
 #include "server/session/outcome_text.h"
 
-// DUMP, RESTORE and OBJECT: values from the inside.
+// Implements DUMP, RESTORE and OBJECT.
 
 namespace kindred {
 
@@ -69,12 +69,13 @@ void tell_object(Call& call, Outcome& outcome) {
 struct RestoreOptions {
   bool replace = false;
   bool absolute = false;
-  // Taken and not kept; one excludes the other.
+  // IDLETIME and FREQ are accepted but ignored. They are mutually exclusive.
   bool has_idle_time = false;
   bool has_frequency = false;
 };
 
-/// A number from 0 to `max` at `index`.
+/// Checks that argument `index` is an integer from 0 to `max`. On failure, writes an error reply
+/// and returns false.
 bool take_bounded(Call& call, size_t index, int64_t max, std::string_view error) {
   const auto number = integer_argument(call, index);
   if (!number) {
@@ -123,7 +124,8 @@ bool are_parts_of_stream(const std::vector<std::string_view>& items) {
   return reader.finish().exists;
 }
 
-/// The elements of a collection as a payload holds them. False where they are none.
+/// Builds a request that replaces a collection with the payload's elements. Returns false if they
+/// are malformed.
 bool read_elements(uint8_t type, std::string_view value, ElementRequest* request) {
   const size_t stride = has_values(type) ? 2 : 1;
   ItemReader items(value);
@@ -149,12 +151,12 @@ bool read_elements(uint8_t type, std::string_view value, ElementRequest* request
   return type != kTypeStream || are_parts_of_stream(request->arguments);
 }
 
-/// What Redis says to a payload that is none of its own, or why this one can't be taken.
+/// Returns the error reply for a payload that could not be decoded.
 std::string error_of(rdb::Flaw flaw, std::string_view payload) {
   Outcome outcome;
   switch (flaw) {
     case rdb::Flaw::kUnknownType:
-      return "ERR Bad data format: " + rdb::refused_value(payload) + " can't be kept here";
+      return "ERR Bad data format: " + rdb::refused_value(payload) + " is not supported";
     case rdb::Flaw::kTooLong:
       outcome.code = OutcomeCode::kTooLong;
       break;
@@ -176,11 +178,12 @@ Operation string_write(Call& call, bool replace, std::string_view value) {
   return write;
 }
 
-/// A payload may stand for so much more than it is long before it has to wait for its turn.
+/// A payload that grows by more than this when decompressed waits for earlier commands to finish,
+/// which bounds the memory of a pipeline.
 constexpr size_t kUnpackedAheadMax = 64 << 10;
 
-/// Makes a write of what the payload holds. What did not lie in it as it is, the slot keeps. False
-/// where the error is written, or it has to wait.
+/// Converts a RESTORE payload into a write. Decoded data is kept in the reply slot. Returns false
+/// if an error reply was written or the command has to wait.
 bool read_payload(Call& call, std::string_view payload, bool replace, Operation* write) {
   rdb::Contents contents;
   std::string_view items;
@@ -192,7 +195,8 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     call.error("ERR DUMP payload version or checksum are wrong");
     return false;
   } else {
-    // A stream may have twice as many parts; those of others are counted when they are written.
+    // A stream may have twice the usual number of elements. The limit for other types is enforced
+    // when they are written.
     const rdb::ContentLimits limits{.bytes_max = call.hub().settings().value_bytes_max(),
                                     .elements_max = 2 * kElementsMax};
     const rdb::Flaw flaw = rdb::decode_payload(payload, limits, &contents);
@@ -260,7 +264,8 @@ void run_restore(Call& call) {
   }
   const uint64_t end_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
   if (end_ms != 0 && end_ms <= call.now_ms()) {
-    // Elements live as long as their stamps say, which may be some milliseconds.
+    // The key has already expired. Write an empty string instead, because the timestamps of
+    // collection elements could keep them alive for a few milliseconds.
     operation = string_write(call, options->replace, {});
   }
   operation.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
@@ -281,7 +286,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
-     .summary = "Answers how Redis would hold the value: int, embstr or raw.",
+     .summary = "Returns the encoding that Redis would use for the value.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object|freq",
@@ -295,7 +300,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .group = "generic",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Refused: how often a key is used is not tracked.",
+     .summary = "Returns an error for an existing key, because access frequency is not tracked.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object|help",
@@ -319,7 +324,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
-     .summary = "Answers the seconds since the key was last written.",
+     .summary = "Returns the seconds since the key was last written.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object|refcount",
@@ -333,7 +338,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .group = "generic",
      .since = "2.2.3",
      .complexity = "O(1)",
-     .summary = "Answers 1 for every key that exists.",
+     .summary = "Returns 1 for every key that exists.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
 };
@@ -350,8 +355,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Answers the value in a form that RESTORE takes, here and at a redis-server from "
-                "4.0 on; streams from 7.0 on.",
+     .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or Redis 7.0 or later for a stream.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object",
@@ -360,7 +364,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .group = "generic",
      .since = "2.2.3",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells of the insides of values.",
+     .summary = "Inspects the internals of a value.",
      .subcommands = kObjectSubcommands},
     {.name = "restore",
      .id = CommandId::kRestore,
@@ -373,7 +377,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Makes a key out of what DUMP answered, here or at a redis-server.",
+     .summary = "Creates a key from a DUMP payload produced by Kindred or Redis.",
      .syntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"},
     {.name = "restore-asking",
      .id = CommandId::kRestoreAsking,
@@ -386,7 +390,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .group = "generic",
      .since = "3.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "RESTORE, as MIGRATE of a Redis Cluster's nodes calls it.",
+     .summary = "Works like RESTORE. Redis Cluster nodes send it during MIGRATE.",
      .syntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"},
 };
 

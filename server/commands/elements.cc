@@ -28,7 +28,7 @@ Operation operation_of(const KeyRef& key, const ElementRequest& request, Value p
   return operation;
 }
 
-/// A write of a large element: its request is packed on another thread.
+/// Writes a large element, after encoding the request on a background thread.
 class PackThenWrite final : public Stages {
  public:
   PackThenWrite(const ElementRequest& request, OutcomeRenderer render, size_t key_index)
@@ -62,7 +62,8 @@ class PackThenWrite final : public Stages {
   size_t key_index_;
 };
 
-/// Not the commands of a stream's groups: their replies read the request in the slot.
+/// Returns whether to encode the request in the background. Consumer group commands are excluded,
+/// because their renderers read the encoded request from the reply slot.
 bool is_slow_to_pack(Call& call, const ElementRequest& request) {
   const auto is_large = [](std::string_view argument) { return argument.size() >= kAsideBytesMin; };
   return std::ranges::any_of(request.arguments, is_large) && request.writes() &&
@@ -156,13 +157,13 @@ void write_items(Outcome& outcome, ReplyWriter& reply) {
   }
 }
 
-/// What SCAN's relatives take after the cursor.
+/// The MATCH and COUNT options of HSCAN, SSCAN and ZSCAN.
 struct PageOptions {
   std::string pattern = "*";
   int64_t count = 10;
 };
 
-/// What is wrong with them; empty: nothing.
+/// Parses the options. Returns the error text, or an empty string on success.
 std::string_view read_page_options(Call& call, PageOptions* options) {
   for (size_t i = 3; i < call.arg_count(); i += 2) {
     const bool has_value = i + 1 < call.arg_count();
@@ -194,7 +195,8 @@ void write_page(std::string_view cursor, const std::vector<std::string_view>& it
   }
 }
 
-/// Redis looks at the key before the options: it is told of a flaw only where there is something.
+/// Redis checks the key before the options, so an invalid option is reported only if the key
+/// exists.
 void tell_flaw(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
@@ -206,19 +208,19 @@ void tell_flaw(Call& call, Outcome& outcome) {
   }
 }
 
-/// The elements that match, of a hash each with its value.
+/// Replies with the elements that match the pattern, including hash values or scores.
 void tell_page(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
-  // Type and pattern lie in the request that was sent.
+  // Recover the type and the pattern from the request that was sent.
   ElementRequest request;
   static_cast<void>(decode_request(call.slot().key, &request));
   const bool has_scores = request.type == kTypeSortedSet;
   const size_t stride = has_values(request.type) ? 2 : 1;
   std::vector<std::string_view> matching;
-  std::deque<std::string> scores;  // as text
+  std::deque<std::string> scores;  // Owns the formatted scores.
   for (size_t i = 1; i + stride <= items.size(); i += stride) {
     if (!glob_match(request.arguments.front(), items[i])) {
       continue;
@@ -298,7 +300,7 @@ void run_element_scan(Call& call, uint8_t type) {
   request.what = ElementRequest::What::kPage;
   request.cursor = *cursor;
   request.integer = options.count;
-  request.arguments = {options.pattern};  // for the reply alone
+  request.arguments = {options.pattern};  // Only the renderer uses the pattern.
   submit_request(call, request, tell_page);
 }
 

@@ -10,47 +10,49 @@
 
 namespace kindred {
 
-/// Redis's words for a number of elements to pick that has no opposite.
+/// Redis's error for a count of INT64_MIN, which cannot be negated.
 inline constexpr std::string_view kCountOutOfRange =
     "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
 
-/// Asks about the elements of the key at `key_index`, or changes them. `render` writes the reply of
-/// an outcome that has_answer().
+/// Submits a request that reads or changes the collection at argument `key_index`. `render` writes
+/// the reply.
 void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
                     size_t key_index = 1);
 
-/// The same as an operation, for tasks. `bytes` keeps the request; both hold until it is asked.
+/// Builds the operation for a collection request. The request is encoded into `bytes`, which must
+/// stay valid until the operation is submitted.
 [[nodiscard]] Operation request_operation(const KeyRef& key, const ElementRequest& request,
                                           std::string* bytes);
 
-/// A request with the arguments from `first` on.
+/// Builds a request from the command's arguments, starting at index `first`.
 [[nodiscard]] ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what,
                                         size_t first = 2);
 
-/// False where the error is written.
+/// Checks that the operation succeeded. On failure, writes an error reply and returns false.
 [[nodiscard]] bool has_answer(Call& call, Outcome& outcome);
 
-// Renderers.
-void tell_count_of(Call& call, Outcome& outcome);  // the outcome's integer
-void tell_applied(Call& call, Outcome& outcome);   // 1 where the write was made, else 0
-void tell_whether(Call& call, Outcome& outcome);   // 1 where the only item is there, else 0
-void tell_one(Call& call, Outcome& outcome);       // the only item, or null
-void tell_items(Call& call, Outcome& outcome);     // an array of all items
+// These renderers are shared by the collection commands.
+void tell_count_of(Call& call, Outcome& outcome);  // Replies with the outcome's integer.
+void tell_applied(Call& call, Outcome& outcome);  // Replies 1 if the write was applied, else 0.
+void tell_whether(Call& call, Outcome& outcome);  // Replies 1 if the item exists, else 0.
+void tell_one(Call& call, Outcome& outcome);  // Replies with the only item, or null.
+void tell_items(Call& call, Outcome& outcome);  // Replies with an array of all items.
 void tell_items_as_set(Call& call, Outcome& outcome);
 
-/// The items of an answer that has no missing ones. They borrow the outcome.
+/// Returns views of the outcome's items. A missing item becomes an empty string.
 [[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);
 
 struct RandomRenderers {
-  OutcomeRenderer one;          // no count was given
-  OutcomeRenderer names;        // a count
-  OutcomeRenderer with_values;  // a count, and the word that asks for values
+  OutcomeRenderer one;  // Used if no count was given.
+  OutcomeRenderer names;  // Used if only a count was given.
+  OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
 };
-/// HRANDFIELD and ZRANDMEMBER. `values_word`, in small letters, asks for the values too.
+/// Implements HRANDFIELD and ZRANDMEMBER. `values_word` is the lowercase option that also requests
+/// the values.
 void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
                          const RandomRenderers& renderers);
 
-// HSCAN, SSCAN and ZSCAN. Writes the error and sends nothing where an argument is wrong.
+// Implements HSCAN, SSCAN and ZSCAN.
 void run_element_scan(Call& call, uint8_t type);
 
 }  // namespace kindred

@@ -138,8 +138,8 @@ void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overa
   }
 }
 
-/// Runs a command on versions up to its first operation, to learn its quorum. Returns false if the
-/// command inspects single replicas, which it then does after the commit.
+/// Runs a command such as DGET or DPUT up to its first operation, to learn its quorum. Returns
+/// false if the command inspects individual replicas, in which case it runs after the commit.
 bool inspect_versions_command(Session& client, const ProcedureCommand& command,
                               ProcedureCall::Input* input) {
   SessionHub& hub = client.hub();
@@ -150,7 +150,8 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
   ProcedureResult unused;
   KeyAccess no_keys(hub, input->request, unused);
   session->begin({.user = client.shared_user(), .keys = &no_keys});
-  session->select(command.database, /*is_of_lua=*/true);  // so that it uses no other thread
+  // Marking the command as a Lua call keeps it off the background threads.
+  session->select(command.database, /*is_of_lua=*/true);
   session->run(*command.spec, command.args, command.version, command.spec->run);
   const Operation* const operation = session->blocked_operation();
   const bool is_for_leader =
@@ -285,7 +286,7 @@ constexpr CommandSpec kExecCommands[] = {
      .group = "transactions",
      .since = "1.2.0",
      .complexity = "Depends on the queued commands",
-     .summary = "Runs the queued commands in their order."},
+     .summary = "Runs the commands queued since MULTI as a transaction."},
 };
 
 }  // namespace

@@ -6,7 +6,7 @@
 
 namespace kindred {
 
-// The rows of each file's commands: what is known of them, and what carries them out.
+// Each function returns the command table of one source file, with the metadata and handlers.
 std::span<const CommandSpec> acl_commands();
 std::span<const CommandSpec> bitmaps_commands();
 std::span<const CommandSpec> clients_commands();

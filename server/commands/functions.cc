@@ -22,10 +22,10 @@ namespace {
 
 using Policy = LibraryStore::Policy;
 
-/// More would hold up what else nodes tell each other.
+/// Replicating a larger library would delay other messages between nodes.
 constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
-/// The library of that text; null where the error is written.
+/// Parses a library's source. On failure, writes an error reply and returns null.
 std::shared_ptr<Library> read_library(Call& call, std::string_view body) {
   std::string flaw;
   std::shared_ptr<Library> library = make_library(body, &flaw);
@@ -202,7 +202,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Deletes a library with its functions, at every node.",
+     .summary = "Deletes a library and its functions on every node.",
      .syntax = "library-name",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "function|dump",
@@ -215,7 +215,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
-     .summary = "Answers all libraries as a payload for FUNCTION RESTORE, here or on Redis."},
+     .summary = "Serializes all libraries for FUNCTION RESTORE on Kindred or Redis."},
     {.name = "function|flush",
      .id = CommandId::kFunctionFlush,
      .run = run_function_flush,
@@ -227,7 +227,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
-     .summary = "Deletes all libraries, at every node.",
+     .summary = "Deletes all libraries on every node.",
      .syntax = "[ASYNC | SYNC]",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "function|help",
@@ -249,7 +249,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Ends the functions of the node that run for long and have written nothing.",
+     .summary = "Stops busy functions on any node, unless their writes are already visible.",
      .tips = "request_policy:all_shards response_policy:one_succeeded"},
     {.name = "function|list",
      .id = CommandId::kFunctionList,
@@ -261,7 +261,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
-     .summary = "Tells of the libraries and their functions.",
+     .summary = "Lists the libraries and their functions.",
      .syntax = "[LIBRARYNAME library-name-pattern] [WITHCODE]",
      .tips = "nondeterministic_output_order"},
     {.name = "function|load",
@@ -275,7 +275,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Adds a library of functions, at every node.",
+     .summary = "Loads a library of functions on every node.",
      .syntax = "[REPLACE] function-code",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "function|restore",
@@ -289,7 +289,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions in the payload",
-     .summary = "Adds the libraries that FUNCTION DUMP answered, here or on Redis.",
+     .summary = "Restores libraries from a FUNCTION DUMP payload produced by Kindred or Redis.",
      .syntax = "serialized-value [FLUSH | APPEND | REPLACE]",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "function|stats",
@@ -302,7 +302,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Counts libraries and functions, and tells which function runs for long.",
+     .summary = "Reports the longest-running busy function, and counts libraries and functions.",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
 };
 
@@ -343,7 +343,7 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "Depends on the function",
-     .summary = "Runs a function that may not write.",
+     .summary = "Runs a read-only function.",
      .syntax = "function numkeys [key ...] [arg ...]"},
     {.name = "function",
      .id = CommandId::kFunction,
@@ -351,7 +351,7 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "A container for the commands on functions.",
+     .summary = "Manages function libraries.",
      .subcommands = kFunctionSubcommands},
 };
 

@@ -20,8 +20,8 @@ Operation Gather::operation(Call& call, size_t index) {
   return operation;
 }
 
-/// Asks for as many as may be in flight; the next wave begins when the whole last one is answered,
-/// as a part's number says its place in the wave alone.
+/// Submits the next batch of operations. A batch starts only after the previous one has completed,
+/// because part numbers are unique only within a batch.
 void Gather::ask_next(Call& call) {
   pump_.run([&] {
     if (asked_ == total_) {

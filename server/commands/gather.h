@@ -10,10 +10,11 @@
 
 namespace kindred {
 
-/// A command on many keys: one operation a key, asked for in parallel, kPartsMax at a time.
+/// The base class of multi-key commands that submit one operation for each key. Up to kPartsMax
+/// operations run in parallel.
 class Gather : public Task {
  public:
-  /// Keys lie at `first`, `first` + `stride`, ... of the arguments.
+  /// The keys are the arguments at `first`, `first + stride`, and so on.
   Gather(size_t first, size_t stride) : first_(first), stride_(stride) {}
 
   void start(Call& call) final;
@@ -22,17 +23,19 @@ class Gather : public Task {
 
  protected:
   size_t total() const { return total_; }
-  /// An argument, in prepare().
+  /// Returns a command argument, for use in prepare().
   std::string_view arg(size_t index) const { return args_[index]; }
 
-  /// The operation for the key at argument `index`; `operation.key` is set.
+  /// Fills in the operation for the key at argument `index`. `operation->key` is already set.
   virtual void prepare(size_t index, Operation* operation) = 0;
   /// Called before the first operation.
   virtual void begin(Call&) {}
-  /// Takes the answer for key number `part`; kOk, unless takes_errors().
+  /// Receives the outcome for key number `part`. Failures are passed only if takes_errors() is
+  /// true.
   virtual void take(Call& call, size_t part, Outcome& outcome) = 0;
   virtual bool takes_errors() const { return false; }
-  /// Writes the reply; every answer was kOk, unless takes_errors().
+  /// Writes the reply. Unless takes_errors() is true, this is called only if all operations
+  /// succeeded.
   virtual void finish(Call& call) = 0;
 
  private:
@@ -47,11 +50,11 @@ class Gather : public Task {
   size_t total_ = 0;
   size_t asked_ = 0;
   size_t answered_ = 0;
-  size_t wave_begin_ = 0;  // first key of the parts in flight
+  size_t wave_begin_ = 0;  // The first key of the batch in flight.
   Pump pump_;
   bool ended_ = false;
-  bool some_written_ = false;  // or may have been
-  Outcome failure_;            // the first one
+  bool some_written_ = false;  // Whether any key may have been written.
+  Outcome failure_;  // The first failed outcome.
 };
 
 }  // namespace kindred

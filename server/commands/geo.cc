@@ -10,7 +10,8 @@
 #include "server/commands/options.h"
 #include "server/commands/places.h"
 
-// Places are members of a sorted set, whose scores say where they are (geo_hash.h).
+// Implements the basic geo commands. A location is a sorted set member whose score encodes its
+// coordinates (see geo_hash.h).
 
 namespace kindred {
 
@@ -20,7 +21,7 @@ using What = ElementRequest::What;
 
 // --- renderers ---
 
-/// Calls write(score) for each member asked for, or none() where it is missing.
+/// Calls `write(score)` for each requested member, or `none()` if the member is missing.
 template <typename Write, typename None>
 void tell_each(Call& call, Outcome& outcome, Write write, None none) {
   if (!has_answer(call, outcome)) {
@@ -50,7 +51,7 @@ void tell_texts(Call& call, Outcome& outcome) {
       [&] { call.reply().null(); });
 }
 
-/// Between two members. The slot's number holds the unit's metres.
+/// Replies with the distance between two members. The slot's `number` holds the metres per unit.
 void tell_distance(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
@@ -67,7 +68,7 @@ void tell_distance(Call& call, Outcome& outcome) {
   write_distance(metres / std::bit_cast<double>(call.slot().number), call.reply());
 }
 
-// --- arguments ---
+// --- handlers ---
 
 void run_geoadd(Call& call) {
   uint64_t flags = 0;
@@ -144,7 +145,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .group = "geo",
      .since = "3.2.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Adds places, each a member with longitude and latitude, or moves them.",
+     .summary = "Adds members to a geospatial index, or updates their coordinates.",
      .syntax = "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]"},
     {.name = "geodist",
      .id = CommandId::kGeodist,
@@ -157,7 +158,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .group = "geo",
      .since = "3.2.0",
      .complexity = "O(N) in the number of members",
-     .summary = "Answers the distance between two places.",
+     .summary = "Returns the distance between two members.",
      .syntax = "key member1 member2 [M | KM | FT | MI]"},
     {.name = "geohash",
      .id = CommandId::kGeohash,
@@ -170,7 +171,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .group = "geo",
      .since = "3.2.0",
      .complexity = "O(N) in the number of members",
-     .summary = "Answers places as the texts of geohash.org.",
+     .summary = "Returns the positions of members as geohash strings.",
      .syntax = "key [member [member ...]]"},
     {.name = "geopos",
      .id = CommandId::kGeopos,
@@ -183,7 +184,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .group = "geo",
      .since = "3.2.0",
      .complexity = "O(N) in the number of members",
-     .summary = "Answers longitude and latitude of places.",
+     .summary = "Returns the longitude and latitude of members.",
      .syntax = "key [member [member ...]]"},
 };
 

@@ -13,23 +13,23 @@
 #include "server/commands/places.h"
 #include "server/commands/store_members.h"
 
-// GEOSEARCH, GEORADIUS and their relatives. The node that coordinates the read searches; what it
-// found travels.
+// Implements GEOSEARCH, GEORADIUS and their variants. The search runs on the node that coordinates
+// the read, which returns only the matches.
 
 namespace kindred {
 
 namespace {
 
-/// Of each place: name, score, distance.
+/// Each match consists of a name, a score and a distance.
 constexpr size_t kItemsAPlace = 3;
 
-/// What is told of a place beside its name: bits of the slot's number.
+/// The flags for WITHDIST, WITHHASH and WITHCOORD, stored in the reply slot's `number`.
 enum GeoDetail : int64_t { kDistance = 1, kScore = 2, kPoint = 4 };
 
 struct SearchOptions {
   GeoSearch search;
   int64_t told = 0;
-  size_t store_at = 0;  // the argument that names the key; 0: the places are told
+  size_t store_at = 0;  // The argument index of the destination key, or 0 to return the matches.
   bool stores_distances = false;
   bool has_center = false;
   bool has_shape = false;
@@ -49,7 +49,8 @@ std::optional<double> length_argument(Call& call, size_t index, std::string_view
   return length;
 }
 
-/// A radius and its unit. False where the error is written, as everywhere here.
+/// Parses a radius and its unit. On failure, this and the parsers below write an error reply and
+/// return false.
 bool read_circle(Call& call, size_t index, GeoSearch* search) {
   search->radius = length_argument(call, index, "radius");
   if (!search->radius) {
@@ -97,7 +98,7 @@ bool read_count(Call& call, size_t index, GeoSearch* search) {
   return count.has_value();
 }
 
-/// A word that needs nothing behind it.
+/// Parses an option that takes no value. Returns false if `word` is not such an option.
 bool take_flag(std::string_view word, SearchOptions* options) {
   if (is_word(word, "withdist")) {
     options->told |= kDistance;
@@ -117,8 +118,8 @@ bool take_flag(std::string_view word, SearchOptions* options) {
   return true;
 }
 
-/// How many arguments the option at `index` has behind its word; nothing where the error is
-/// written.
+/// Parses the option at `index` and returns how many values it consumed. On failure, writes an
+/// error reply and returns nullopt.
 std::optional<size_t> read_option(Call& call, size_t index, SearchOptions* options) {
   GeoSearch& search = options->search;
   const CommandId id = call.spec().id;
@@ -166,7 +167,7 @@ std::optional<size_t> read_option(Call& call, size_t index, SearchOptions* optio
   return std::nullopt;
 }
 
-/// What must be there, and what must not be together.
+/// Checks for missing and conflicting options. On failure, writes an error reply and returns false.
 bool are_compatible(Call& call, const SearchOptions& options) {
   const bool searches = is_search(call.spec().id);
   if (options.store_at != 0 && options.told != 0) {
@@ -186,7 +187,8 @@ bool are_compatible(Call& call, const SearchOptions& options) {
   return false;
 }
 
-/// The arguments before the options: GEORADIUS has centre and radius there.
+/// Parses the positional arguments, such as GEORADIUS's centre and radius. Returns the index of the
+/// first option.
 std::optional<size_t> read_fixed(Call& call, SearchOptions* options) {
   switch (call.spec().id) {
     case CommandId::kGeosearch:
@@ -230,7 +232,8 @@ std::optional<SearchOptions> search_options(Call& call) {
 
 // --- replies ---
 
-/// False where the error is written.
+/// Checks that the member at the centre of the search exists. On failure, writes an error reply and
+/// returns false.
 bool has_places(Call& call, const Outcome& outcome) {
   if (outcome.integer == kNoSuchMember) {
     call.error("ERR could not decode requested zset member");
@@ -274,7 +277,7 @@ ElementRequest search_request(std::string_view search) {
   return request;
 }
 
-/// GEOSEARCHSTORE, and GEORADIUS with STORE: the places found become another key's members.
+/// Implements GEOSEARCHSTORE and GEORADIUS STORE, which store the matches in another sorted set.
 class StorePlaces final : public StoreMembers {
  public:
   StorePlaces(const SearchOptions& options, size_t source_at)
@@ -310,7 +313,7 @@ class StorePlaces final : public StoreMembers {
   std::string search_;
   size_t source_at_;
   size_t store_at_;
-  size_t value_at_;  // which of a place's items becomes its score
+  size_t value_at_;  // Selects the item that becomes the score: 1 for geohash, 2 for distance.
   Outcome found_;
 };
 
@@ -346,8 +349,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
               .store_from = 6},
      .group = "geo",
      .since = "3.2.0",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Answers, or stores, the places within a circle around a point.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Returns or stores the members within a radius of a point.",
      .syntax = "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] "
                "[COUNT count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
      .deprecated_since = "6.2.0",
@@ -362,8 +365,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "3.2.10",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Answers the places within a circle around a point.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Returns the members within a radius of a point.",
      .syntax = "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] "
                "[COUNT count [ANY]] [ASC | DESC]",
      .deprecated_since = "6.2.0",
@@ -384,8 +387,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
               .store_from = 5},
      .group = "geo",
      .since = "3.2.0",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Answers, or stores, the places within a circle around a member.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Returns or stores the members within a radius of another member.",
      .syntax = "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT "
                "count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
      .deprecated_since = "6.2.0",
@@ -400,8 +403,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "3.2.10",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Answers the places within a circle around a member.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Returns the members within a radius of another member.",
      .syntax = "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT "
                "count [ANY]] [ASC | DESC]",
      .deprecated_since = "6.2.0",
@@ -416,8 +419,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "6.2.0",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Answers the places within a circle or box.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Returns the members within a circle or box.",
      .syntax = "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | "
                "FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] "
                "[WITHCOORD] [WITHDIST] [WITHHASH]"},
@@ -436,8 +439,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
               .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "geo",
      .since = "6.2.0",
-     .complexity = "O(N + M log M) for N members, M of them found",
-     .summary = "Stores the places within a circle or box in another key.",
+     .complexity = "O(N + M log M) for N members, M of which match",
+     .summary = "Stores the members within a circle or box in another key.",
      .syntax = "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS "
                "radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] "
                "[COUNT count [ANY]] [STOREDIST]"},

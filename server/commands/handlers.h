@@ -4,12 +4,12 @@
 
 namespace kindred {
 
-// Subcommands that are carried out in another file than the one that has the container's rows.
+// The subcommand handlers that are defined in a different file from their command table.
 
-/// HELP, of any container.
+/// Implements the HELP subcommand of every command that has one.
 void run_help(Call& call);
 
-// CLIENT
+// CLIENT subcommands.
 void run_client_caching(Call& call);
 void run_client_getname(Call& call);
 void run_client_getredir(Call& call);
@@ -25,11 +25,11 @@ void run_client_trackinginfo(Call& call);
 void run_client_unblock(Call& call);
 void run_client_unpause(Call& call);
 
-// FUNCTION
+// FUNCTION subcommands.
 void run_function_kill(Call& call);
 void run_function_stats(Call& call);
 
-// RING
+// RING subcommands.
 void run_ring_backup(Call& call);
 void run_ring_clear(Call& call);
 void run_ring_commit(Call& call);
@@ -40,7 +40,7 @@ void run_ring_plan(Call& call);
 void run_ring_remove(Call& call);
 void run_ring_replace(Call& call);
 
-// SCRIPT
+// SCRIPT subcommands.
 void run_script_kill(Call& call);
 
 }  // namespace kindred

@@ -19,7 +19,7 @@ ElementRequest hash_request(Call& call, What what, size_t first = 2) {
 
 // --- renderers ---
 
-/// Every second item, from `first` on.
+/// Replies with every second item, starting at `first`, which selects either fields or values.
 void tell_half(Call& call, Outcome& outcome, size_t first) {
   if (!has_answer(call, outcome)) {
     return;
@@ -50,7 +50,7 @@ void tell_map(Call& call, Outcome& outcome) {
   }
 }
 
-/// HRANDFIELD WITHVALUES: pairs in RESP3, a flat list before it.
+/// Replies to HRANDFIELD WITHVALUES, with pairs in RESP3 and a flat array in RESP2.
 void tell_pairs(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
@@ -73,7 +73,7 @@ void tell_length(Call& call, Outcome& outcome) {
   }
 }
 
-/// Redis has words of its own for numbers in hashes.
+/// Replies to HINCRBY and HINCRBYFLOAT, for which Redis has hash-specific error texts.
 void tell_sum(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kNotAnInteger) {
     call.error("ERR hash value is not an integer");
@@ -192,7 +192,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Removes fields of a hash and answers how many there were.",
+     .summary = "Removes fields from a hash and returns the number removed.",
      .syntax = "key field [field ...]"},
     {.name = "hexists",
      .id = CommandId::kHexists,
@@ -205,7 +205,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers whether a hash has a field.",
+     .summary = "Returns whether a hash has a field.",
      .syntax = "key field"},
     {.name = "hget",
      .id = CommandId::kHget,
@@ -218,7 +218,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the value of a field.",
+     .summary = "Returns the value of a field.",
      .syntax = "key field"},
     {.name = "hgetall",
      .id = CommandId::kHgetall,
@@ -231,7 +231,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers all fields with their values.",
+     .summary = "Returns all fields with their values.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "hincrby",
@@ -277,7 +277,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers all fields of a hash.",
+     .summary = "Returns all fields of a hash.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "hlen",
@@ -291,7 +291,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers how many fields a hash has.",
+     .summary = "Returns how many fields a hash has.",
      .syntax = "key"},
     {.name = "hmget",
      .id = CommandId::kHmget,
@@ -304,7 +304,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the values of several fields.",
+     .summary = "Returns the values of several fields.",
      .syntax = "key field [field ...]"},
     {.name = "hmset",
      .id = CommandId::kHmset,
@@ -332,7 +332,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers fields chosen at random.",
+     .summary = "Returns fields chosen at random.",
      .syntax = "key [count [WITHVALUES]]",
      .tips = "nondeterministic_output"},
     {.name = "hscan",
@@ -346,7 +346,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.8.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Walks the fields of a hash, some at a time.",
+     .summary = "Iterates over the fields and values of a hash.",
      .syntax = "key cursor [MATCH pattern] [COUNT count]",
      .tips = "nondeterministic_output"},
     {.name = "hset",
@@ -360,7 +360,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Sets fields of a hash and answers how many are new.",
+     .summary = "Sets fields of a hash and returns how many are new.",
      .syntax = "key field value [field value ...]"},
     {.name = "hsetnx",
      .id = CommandId::kHsetnx,
@@ -386,7 +386,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "3.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the length of the value of a field.",
+     .summary = "Returns the length of the value of a field.",
      .syntax = "key field"},
     {.name = "hvals",
      .id = CommandId::kHvals,
@@ -399,7 +399,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers all values of a hash.",
+     .summary = "Returns all values of a hash.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
 };

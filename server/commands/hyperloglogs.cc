@@ -23,7 +23,7 @@ using What = ElementRequest::What;
 constexpr std::string_view kNotCounted = "WRONGTYPE Key is not a valid HyperLogLog string value.";
 constexpr std::string_view kCorruptedError = "INVALIDOBJ Corrupted HLL object detected";
 
-/// A count, or what stands in its place.
+/// Replies with the count, or with the error that a negative count encodes.
 void write_count(Call& call, int64_t count) {
   if (count < 0) {
     call.error(count == kCorrupted ? kCorruptedError : kNotCounted);
@@ -42,8 +42,8 @@ void run_pfadd(Call& call) {
   submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), tell_pfadd);
 }
 
-/// Joins what reads of several keys found, in whatever order their answers come. Of several flaws
-/// that of the first key is told.
+/// Merges the HyperLogLogs of several keys in any order. If several keys are invalid, it reports
+/// the error of the one that comes first in the command.
 class Union {
  public:
   void take(size_t key, const Outcome& outcome, uint64_t now_ms) {
@@ -77,7 +77,7 @@ class Union {
   size_t flawed_key_ = 0;
 };
 
-/// PFCOUNT of several keys, which may lie anywhere.
+/// Implements PFCOUNT for several keys, which may be in different partitions.
 class CountUnion final : public Gather {
  public:
   CountUnion() : Gather(1, 1) {}
@@ -110,8 +110,8 @@ void run_pfcount(Call& call) {
   call.submit(read, tell_pfadd);
 }
 
-/// PFMERGE: reads the sources, a few at a time, and has the destination take in what they hold
-/// together.
+/// Implements PFMERGE. It reads the sources a few at a time, and merges their union into the
+/// destination.
 class MergeLogs final : public Stages {
  private:
   static constexpr size_t kAtOnce = 8;
@@ -160,10 +160,10 @@ class MergeLogs final : public Stages {
             });
   }
 
-  size_t next_ = 2;  // the argument that is to be read
-  size_t read_ = 0;  // keys
+  size_t next_ = 2;  // The argument index of the next source key.
+  size_t read_ = 0;  // The number of keys read so far.
   Union union_;
-  std::string bytes_;  // of the request under way
+  std::string bytes_;  // The storage for the encoded request in flight.
 };
 
 void run_pfmerge(Call& call) {
@@ -226,8 +226,8 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kInsert}},
      .group = "hyperloglog",
      .since = "2.8.9",
-     .complexity = "O(1) an element, beside some microseconds",
-     .summary = "Adds elements to a HyperLogLog, which counts distinct ones.",
+     .complexity = "O(1) for each element",
+     .summary = "Adds elements to a HyperLogLog, which estimates the number of distinct elements.",
      .syntax = "key [element [element ...]]"},
     {.name = "pfcount",
      .id = CommandId::kPfcount,
@@ -240,7 +240,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .group = "hyperloglog",
      .since = "2.8.9",
      .complexity = "O(N) in the number of keys",
-     .summary = "Answers about how many distinct elements were added to any of the keys.",
+     .summary = "Estimates the number of distinct elements in one or more HyperLogLogs.",
      .syntax = "key [key ...]"},
     {.name = "pfdebug",
      .id = CommandId::kPfdebug,
@@ -253,7 +253,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .group = "hyperloglog",
      .since = "2.8.9",
      .complexity = "O(1)",
-     .summary = "Answers the registers of a HyperLogLog, or how they are encoded.",
+     .summary = "Returns the registers of a HyperLogLog, or how they are encoded.",
      .syntax = "<GETREG | ENCODING> key"},
     {.name = "pfmerge",
      .id = CommandId::kPfmerge,
@@ -271,7 +271,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .group = "hyperloglog",
      .since = "2.8.9",
      .complexity = "O(N) in the number of keys",
-     .summary = "Has a HyperLogLog count what others have counted, too.",
+     .summary = "Merges HyperLogLogs into a destination key.",
      .syntax = "destination [source [source ...]]"},
 };
 

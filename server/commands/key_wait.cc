@@ -13,8 +13,8 @@ namespace kindred {
 
 namespace {
 
-/// So often a client says that it waits still. Not all at once, but in groups: to wake a
-/// thread costs more than the message.
+/// A blocked client renews its registration at this interval, plus jitter. Renewals are aligned to
+/// a common tick, because waking the thread costs more than sending the message.
 constexpr uint64_t kSayAgainMs = 1000;
 constexpr uint64_t kSayAgainSpreadMs = 400;
 constexpr uint64_t kSayAtOnceMs = 100;
@@ -32,10 +32,12 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     hub_ = &call.hub();
     database_ = call.session().database();
     token_ = call.token(0);
-    const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;  // so it never ends early
+    // Round up, so that the wait never ends early.
+    const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;
     ends_ms_ = terms_.timeout_ms == 0 ? 0 : begins_ms + terms_.timeout_ms;
     call.session().set_waiter(this);
-    end_ = call.session().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;  // nobody would tell
+    // If the input has already ended, no later event will report that.
+    end_ = call.session().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;
   }
 }
 
@@ -76,7 +78,7 @@ void KeyWait::put_in_line(Operation* operation) const {
 
 bool KeyWait::passes_over(const Outcome& outcome) {
   switch (outcome.code) {
-    case OutcomeCode::kWrongType:  // another client's doing
+    case OutcomeCode::kWrongType:  // Another client may have changed the key's type.
       return has_waited();
     case OutcomeCode::kNoReplicas:
     case OutcomeCode::kNoQuorumRead:
@@ -93,9 +95,9 @@ bool KeyWait::passes_over(const Outcome& outcome) {
 
 void KeyWait::woken(Call& call, uint32_t part) {
   if (call.hub().is_paused()) {
-    return;  // the pause's end has it say again that it waits
+    return;  // The client registers again when the pause ends.
   }
-  // Of more keys than a token tells apart some share a part.
+  // If there are more than kPartsMax keys, several of them share a part number.
   for (uint32_t key = part; key < terms_.keys; key += kPartsMax) {
     if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
       woken_.push_back(key);
@@ -107,7 +109,8 @@ void KeyWait::woken(Call& call, uint32_t part) {
 }
 
 void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
-  call.slot().started_us = call.service().mono_us();  // waiting is no work
+  // Time spent blocked does not count as command latency.
+  call.slot().started_us = call.service().mono_us();
   is_trying_ = true;
   tried_.insert(tried_.end(), keys.begin(), keys.end());
   again_(call, keys);
@@ -115,7 +118,7 @@ void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
 
 void KeyWait::time_came(Call& call) {
   if (is_trying_) {
-    return set_time(call);  // what comes of that decides
+    return set_time(call);  // Let the attempt in flight finish first.
   }
   if (is_over(call)) {
     return tell_end(call);
@@ -207,7 +210,7 @@ std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
   }
   const long double ms = std::ceil(seconds * 1000);
   constexpr long double kMsMax = std::numeric_limits<int64_t>::max();
-  if (ms < 0 || ms > kMsMax) {  // Redis's sum overflows, and it says the same
+  if (ms < 0 || ms > kMsMax) {  // Redis reports an overflowing timeout as negative too.
     call.error("ERR timeout is negative");
     return std::nullopt;
   }

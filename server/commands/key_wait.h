@@ -14,50 +14,51 @@
 
 namespace kindred {
 
-/// Lets a command wait until one of its keys holds something for it (docs/design/waiting.md).
+/// Blocks a command until one of its keys has data for it (docs/design/waiting.md). A blocking
+/// command is a task, such as Stages, that holds its arguments and owns a KeyWait.
 ///
-/// How a command waits: it is a task that holds its arguments (Stages, say), and has a KeyWait.
-/// 1. It calls begin(), then asks for what it wants as if it did not wait.
-/// 2. Where it gets nothing it calls found_nothing(). That writes the reply where the command may
-///    not wait, in MULTI or because its time is over. Else `again` is called, perhaps much later,
-///    whenever a try may be worth it: back to asking.
-/// 3. Where it gets something, or an error, it replies. That ends the wait.
-/// No stage depends on what others did to the keys meanwhile, or on which nodes serve them.
+/// The command calls begin() and then makes a non-blocking attempt. If the attempt yields data or
+/// an error, the command replies, which ends the wait. Otherwise it calls found_nothing(). That
+/// writes the timeout reply if the command may not block or has timed out, and otherwise calls
+/// `again` whenever another attempt may succeed.
 ///
-/// PopFirst is such a command that takes. One that reads sets `takes` to false, and says by saw()
-/// what it has seen.
+/// Each attempt is independent of the earlier ones and of which nodes serve the keys. PopFirst is
+/// an example that consumes elements. A command that only reads sets `takes` to false and reports
+/// its position with saw().
 class KeyWait final : public Waiter {
  public:
   struct Terms {
-    uint8_t type = 0;         // of the keys' elements that it wants
-    bool takes = true;        // them: one is for one client; else it reads them, as others may
-    size_t first_key = 1;     // argument
-    size_t keys = 1;          // that many
-    uint64_t timeout_ms = 0;  // 0: for ever
-    bool checks = false;      // `again` is also called about once a second, without keys
+    uint8_t type = 0;  // The data type to wait for.
+    /// Whether the command consumes elements, so that each goes to only one client.
+    bool takes = true;
+    size_t first_key = 1;  // The argument index of the first key.
+    size_t keys = 1;  // The number of keys.
+    uint64_t timeout_ms = 0;  // The timeout, or 0 to wait forever.
+    bool checks = false;  // Whether to also call `again`, with no keys, about once a second.
   };
-  /// `keys`: those that are said to have something, as numbers from 0 on. Others may as well.
+  /// Starts another attempt. `keys` holds the zero-based numbers of the keys that caused the
+  /// wake-up. Other keys may have data too.
   using Again = std::function<void(Call& call, std::span<const uint32_t> keys)>;
-  /// The reply where nothing came in time.
+  /// Writes the reply for a timeout.
   using TellTimeout = void (*)(Call& call);
 
   KeyWait(const Terms& terms, Again again, TellTimeout tell_timeout)
       : terms_(terms), again_(std::move(again)), tell_timeout_(tell_timeout) {}
 
-  /// `args` are the command's, which hold as long as this.
+  /// Prepares the wait. `args` are the command's arguments, which must outlive this object.
   void begin(Call& call, std::span<const std::string_view> args);
   void found_nothing(Call& call);
-  /// Whether nobody is there any more for what was taken, so that it has to go back where it was.
+  /// Returns whether the client has disconnected. Elements popped for it must then be put back.
   [[nodiscard]] bool is_client_gone(Call& call) const;
 
-  /// Before found_nothing(), of one who reads: only what is written after that stamp is news. A
-  /// read's outcome has it in its state (State::highest_stamp()).
+  /// Records the highest timestamp that a reader has seen in a key (State::highest_stamp()), so
+  /// that only later writes wake it. Call this before found_nothing().
   void saw(uint32_t key, Stamp stamp) { seen_[key] = stamp; }
-  /// Gives an operation that takes the client's place among those who wait. Before it has waited
-  /// it finds nothing where others wait already: what comes is theirs.
+  /// Tags a consuming operation with the client's position among the blocked clients. A first
+  /// attempt finds nothing if other clients are already waiting, because they have priority.
   void put_in_line(Operation* operation) const;
-  /// What went wrong in a try that came after some waiting, and is no reason to end it: nothing was
-  /// taken, and it may go better later.
+  /// Returns whether a client that is already blocked should keep waiting after this error, because
+  /// nothing was consumed and a later attempt may succeed.
   bool passes_over(const Outcome& outcome);
   bool is_behind_others() const { return hub_ != nullptr && terms_.takes && !has_waited(); }
   bool has_waited() const { return turn_ != 0; }
@@ -80,21 +81,21 @@ class KeyWait final : public Waiter {
   Again again_;
   TellTimeout tell_timeout_;
   std::span<const std::string_view> args_;
-  SessionHub* hub_ = nullptr;  // null: it may not wait
-  ClientToken token_ = 0;      // of key 0
-  uint64_t ends_ms_ = 0;       // by mono_ms(); 0: never
-  uint64_t turn_ = 0;          // Await::since; 0: it has not waited yet
+  SessionHub* hub_ = nullptr;  // Null if the command may not block.
+  ClientToken token_ = 0;  // The token of the first key.
+  uint64_t ends_ms_ = 0;  // The monotonic deadline, or 0 for none.
+  uint64_t turn_ = 0;  // The arrival ticket (Await::since), or 0 before the command first blocks.
   uint8_t database_ = 0;
   bool is_trying_ = true;
-  bool retries_ = false;  // all keys, after a while: something went wrong
+  bool retries_ = false;  // Whether an attempt failed, so that the timer retries all keys.
   WaitEnd end_ = WaitEnd::kNone;
-  std::vector<uint32_t> tried_;  // since it waited last
-  std::vector<uint32_t> woken_;  // while it tried others
-  std::vector<Stamp> seen_;      // by key
+  std::vector<uint32_t> tried_;  // The keys tried since the command last blocked.
+  std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.
+  std::vector<Stamp> seen_;  // The highest timestamp seen in each key.
 };
 
-/// The time that a command waits, in milliseconds, from an argument in seconds. Nothing where the
-/// error is written.
+/// Parses a timeout in seconds and returns it in milliseconds. On failure, writes an error reply
+/// and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> wait_seconds(Call& call, size_t index);
 
 }  // namespace kindred

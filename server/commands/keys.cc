@@ -40,7 +40,8 @@ void tell_type(Call& call, Outcome& outcome) {
   }
 }
 
-/// TTL, PTTL, EXPIRETIME, PEXPIRETIME: -2 no key, -1 no expiry; seconds are rounded.
+/// Replies to TTL, PTTL, EXPIRETIME and PEXPIRETIME. The result is -2 for a missing key and -1 for
+/// a key without an expiry time. Seconds are rounded to the nearest integer.
 void tell_expiry(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -58,7 +59,7 @@ void tell_expiry(Call& call, Outcome& outcome) {
   call.reply().integer(static_cast<int64_t>(in_seconds ? (time_ms + 500) / 1000 : time_ms));
 }
 
-/// DEL, UNLINK: how many keys were there.
+/// Implements DEL and UNLINK for several keys.
 class DeleteMany final : public Gather {
  public:
   DeleteMany() : Gather(1, 1) {}
@@ -73,7 +74,7 @@ class DeleteMany final : public Gather {
   int64_t deleted_ = 0;
 };
 
-/// EXISTS, TOUCH: how many keys are there, each as often as it was named.
+/// Implements EXISTS and TOUCH for several keys. A repeated key is counted each time.
 class CountMany final : public Gather {
  public:
   CountMany() : Gather(1, 1) {}
@@ -91,7 +92,7 @@ class CountMany final : public Gather {
   int64_t found_ = 0;
 };
 
-/// Which of `terms` a word names; null: none.
+/// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
 bool* expire_condition(std::string_view text, string_change::ExpireTerms* terms) {
   return is_word(text, "nx")   ? &terms->if_none
          : is_word(text, "xx") ? &terms->if_any
@@ -100,7 +101,7 @@ bool* expire_condition(std::string_view text, string_change::ExpireTerms* terms)
                                : nullptr;
 }
 
-/// The conditions of EXPIRE; false where the error is written.
+/// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
 bool expire_conditions(Call& call, string_change::ExpireTerms* terms) {
   for (size_t i = 3; i < call.arg_count(); ++i) {
     bool* const term = expire_condition(call.arg(i), terms);
@@ -122,8 +123,8 @@ bool expire_conditions(Call& call, string_change::ExpireTerms* terms) {
   return true;
 }
 
-/// WAIT: asks the coordinator of the key written last to spread it and to count the copies, in
-/// several tries, so that a client that went away leaves nothing waiting for long.
+/// Implements WAIT. It asks the coordinator of the last written key to replicate the key and count
+/// the replicas. It uses short repeated attempts, so that it stops soon after a client disconnects.
 class Wait final : public Task {
  public:
   Wait(int64_t copies, uint64_t until_ms) : copies_(copies), until_ms_(until_ms) {}
@@ -135,7 +136,7 @@ class Wait final : public Task {
     reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
                                       ? outcome.integer
                                       : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
-    // A try that ended early has nobody left to wait for.
+    // An attempt that ended early had no more replicas to wait for.
     const bool is_wanted = !call.session().is_closed() && !call.hub().is_stopping();
     const bool may_grow = is_wanted && now_ms - asked_at_ms_ >= ask_ms_ / 2;
     if (reached_ >= copies_ || now_ms >= until_ms_ || !may_grow) {
@@ -171,7 +172,7 @@ class Wait final : public Task {
   int64_t reached_ = 0;
 };
 
-/// Of the key, not of its value.
+/// Reads a key's metadata without its value.
 void ask_about(Call& call, OutcomeRenderer tell) {
   Operation operation = call.operation(OpKind::kRead);
   operation.flags = op_flag::kWithoutValues;
@@ -207,7 +208,7 @@ void run_expire(Call& call) {
     call.error(invalid_expire_error(call.spec()));
     return;
   }
-  // Zero would mean never; any time in the past deletes.
+  // Use at least 1, because 0 means no expiry. Any time in the past deletes the key.
   expire.at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
   call.submit(call.modification(expire), tell_applied);
 }
@@ -268,7 +269,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Deletes keys and answers how many there were.",
+     .summary = "Deletes keys and returns the number deleted.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard response_policy:agg_sum"},
     {.name = "exists",
@@ -296,7 +297,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Gives a key so many seconds to live.",
+     .summary = "Sets a key's time to live in seconds.",
      .syntax = "key seconds [NX | XX | GT | LT]"},
     {.name = "expireat",
      .id = CommandId::kExpireat,
@@ -309,7 +310,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "1.2.0",
      .complexity = "O(1)",
-     .summary = "Lets a key expire at a unix time in seconds.",
+     .summary = "Sets a key's expiry time as a Unix timestamp in seconds.",
      .syntax = "key unix-time-seconds [NX | XX | GT | LT]"},
     {.name = "expiretime",
      .id = CommandId::kExpiretime,
@@ -322,7 +323,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the unix time in seconds at which a key expires.",
+     .summary = "Returns the Unix time in seconds at which a key expires.",
      .syntax = "key"},
     {.name = "persist",
      .id = CommandId::kPersist,
@@ -335,7 +336,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "2.2.0",
      .complexity = "O(1)",
-     .summary = "Takes the expiry off a key.",
+     .summary = "Removes the expiry time of a key.",
      .syntax = "key"},
     {.name = "pexpire",
      .id = CommandId::kPexpire,
@@ -348,7 +349,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Gives a key so many milliseconds to live.",
+     .summary = "Sets a key's time to live in milliseconds.",
      .syntax = "key milliseconds [NX | XX | GT | LT]"},
     {.name = "pexpireat",
      .id = CommandId::kPexpireat,
@@ -361,7 +362,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Lets a key expire at a unix time in milliseconds.",
+     .summary = "Sets a key's expiry time as a Unix timestamp in milliseconds.",
      .syntax = "key unix-time-milliseconds [NX | XX | GT | LT]"},
     {.name = "pexpiretime",
      .id = CommandId::kPexpiretime,
@@ -374,7 +375,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the unix time in milliseconds at which a key expires.",
+     .summary = "Returns the Unix time in milliseconds at which a key expires.",
      .syntax = "key"},
     {.name = "pttl",
      .id = CommandId::kPttl,
@@ -387,7 +388,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Answers how many milliseconds a key has to live.",
+     .summary = "Returns a key's remaining time to live in milliseconds.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "touch",
@@ -415,7 +416,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers how many seconds a key has to live.",
+     .summary = "Returns a key's remaining time to live in seconds.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "type",
@@ -429,7 +430,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Names the type of the value of a key.",
+     .summary = "Returns the type of the value stored at a key.",
      .syntax = "key"},
     {.name = "unlink",
      .id = CommandId::kUnlink,
@@ -442,7 +443,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "4.0.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Deletes keys and answers how many there were, as DEL.",
+     .summary = "Deletes keys and returns the number deleted. It is identical to DEL.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard response_policy:agg_sum"},
     {.name = "wait",
@@ -456,8 +457,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Waits until so many further copies hold the last write of the connection, and "
-                "answers how many do.",
+     .summary = "Waits until the connection's last write has reached a number of additional replicas, and returns how many it has reached.",
      .syntax = "numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
 };

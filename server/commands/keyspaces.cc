@@ -1,4 +1,4 @@
-// KEYSPACE: what holds for keys by their names.
+// Implements KEYSPACE, which configures keys by name pattern.
 #include <algorithm>
 #include <memory>
 #include <span>
@@ -41,7 +41,7 @@ class ChangeKeyspaces final : public Task {
   bool tells_count_ = false;
 };
 
-/// 0 of n, r and w is what the directives say; of the lifetime, none.
+/// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
 void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
   reply.map(keyspace.together ? 8 : 7);
   write_text_field(reply, "pattern", key_name(keyspace.pattern));
@@ -56,7 +56,7 @@ void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
   }
 }
 
-/// The N of a pattern's keys where its row names none.
+/// Returns the replication factor that a pattern inherits if it does not set its own.
 uint32_t copies_around(const ClusterDocument& cluster, std::string_view pattern) {
   Keyspaces others = cluster.keyspaces;
   remove_keyspace(others, pattern);
@@ -122,7 +122,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(N) in the number of keyspaces",
-     .summary = "Removes keyspaces and answers how many there were; their keys stay.",
+     .summary = "Removes keyspace settings and returns the number removed. No keys are deleted.",
      .syntax = "pattern [pattern ...]"},
     {.name = "keyspace|get",
      .id = CommandId::kKeyspaceGet,
@@ -133,7 +133,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(log N) in the number of keyspaces",
-     .summary = "Shows what holds for the keys of a pattern.",
+     .summary = "Returns the settings for a key pattern.",
      .syntax = "pattern"},
     {.name = "keyspace|help",
      .id = CommandId::kKeyspaceHelp,
@@ -153,7 +153,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(N) in the number of keyspaces",
-     .summary = "Lists the keyspaces of the chosen database by pattern."},
+     .summary = "Lists the keyspaces of the selected database."},
     {.name = "keyspace|set",
      .id = CommandId::kKeyspaceSet,
      .run = run_keyspace_set,
@@ -164,8 +164,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(N) in the number of partitions",
-     .summary = "Says what holds for the keys of a pattern, a key or the beginning of keys and *; "
-                "what is not named is as for other keys.",
+     .summary = "Configures the keys that match a pattern, which is a key name or a prefix followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
                "[TTL milliseconds] [TOGETHER parts]"},
 };
@@ -176,9 +175,8 @@ constexpr CommandSpec kKeyspacesCommands[] = {
      .arity = -2,
      .group = "keyspace",
      .since = "0.1.0",
-     .complexity = "Depends on subcommand.",
-     .summary =
-         "Says what holds for keys by their names: quorums, registers, resolver, lifetime, place.",
+     .complexity = "Depends on the subcommand",
+     .summary = "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
      .subcommands = kKeyspaceSubcommands},
 };
 

@@ -9,7 +9,7 @@
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
 
-// LATENCY. There is no monitor of spikes, so what speaks of spikes has none to tell.
+// Implements LATENCY. Kindred does not monitor latency spikes, so only HISTOGRAM returns data.
 
 namespace kindred {
 
@@ -101,7 +101,7 @@ void run_latency_histogram(Call& call) {
   call.start(std::make_unique<TellHistograms>(std::move(specs)));
 }
 
-/// LATEST, HISTORY: no spikes.
+/// LATENCY LATEST and LATENCY HISTORY always return an empty array.
 void run_latency_none(Call& call) {
   call.reply().array(0);
 }
@@ -116,8 +116,7 @@ void run_latency_graph(Call& call) {
 
 void run_latency_doctor(Call& call) {
   call.reply().verbatim("txt",
-                        "There is no monitor of latency spikes here. LATENCY HISTOGRAM tells how "
-                        "long commands take, SLOWLOG GET which of them took longest.\n");
+                        "Kindred does not monitor latency spikes. Use LATENCY HISTOGRAM for command latencies and SLOWLOG GET for the slowest commands.\n");
 }
 
 constexpr CommandSpec kLatencySubcommands[] = {
@@ -130,7 +129,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "O(1)",
-     .summary = "Puts the latency spikes into words.",
+     .summary = "Returns a notice that Kindred does not monitor latency spikes.",
      .tips = "nondeterministic_output request_policy:all_nodes response_policy:special"},
     {.name = "latency|graph",
      .id = CommandId::kLatencyGraph,
@@ -141,7 +140,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "O(1)",
-     .summary = "Draws the latency spikes of an event.",
+     .summary = "Returns an error, because Kindred does not monitor latency spikes.",
      .syntax = "event",
      .tips = "nondeterministic_output request_policy:all_nodes response_policy:special"},
     {.name = "latency|help",
@@ -163,7 +162,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "7.0.0",
      .complexity = "O(N) in the number of commands",
-     .summary = "Answers how the times of commands are spread.",
+     .summary = "Returns the cumulative latency distribution of commands.",
      .syntax = "[command ...]",
      .tips = "nondeterministic_output request_policy:all_nodes response_policy:special"},
     {.name = "latency|history",
@@ -175,7 +174,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "O(1)",
-     .summary = "Answers the latency spikes of an event.",
+     .summary = "Returns an empty array, because Kindred does not monitor latency spikes.",
      .syntax = "event",
      .tips = "nondeterministic_output request_policy:all_nodes response_policy:special"},
     {.name = "latency|latest",
@@ -187,7 +186,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "O(1)",
-     .summary = "Answers the latest latency spike of each event.",
+     .summary = "Returns an empty array, because Kindred does not monitor latency spikes.",
      .tips = "nondeterministic_output request_policy:all_nodes response_policy:special"},
     {.name = "latency|reset",
      .id = CommandId::kLatencyReset,
@@ -198,7 +197,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "O(1)",
-     .summary = "Forgets the latency spikes, and answers of how many events.",
+     .summary = "Returns 0, because Kindred does not monitor latency spikes.",
      .syntax = "[event ...]",
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
 };
@@ -210,7 +209,7 @@ constexpr CommandSpec kLatencyCommands[] = {
      .group = "server",
      .since = "2.8.13",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells how long commands take.",
+     .summary = "Reports command latencies.",
      .subcommands = kLatencySubcommands},
 };
 

@@ -18,7 +18,8 @@ namespace kindred {
 
 namespace {
 
-/// The table takes 4 bytes for each pair of bytes and time in proportion, on a worker's loop.
+/// The table needs 4 bytes for each pair of input bytes. This limit also bounds how long the
+/// computation blocks the worker's event loop.
 constexpr uint64_t kTableBytesMax = uint64_t{64} << 20;
 
 struct LcsOptions {
@@ -28,7 +29,7 @@ struct LcsOptions {
   int64_t length_min = 0;
 };
 
-/// Bytes that run alike in both strings: first and last of each.
+/// A run of matching bytes, given as an inclusive range in each string.
 struct LcsMatch {
   uint32_t a_first, a_last;
   uint32_t b_first, b_last;
@@ -49,7 +50,8 @@ class LcsTable {
 
   uint32_t length() { return at(a_.size(), b_.size()); }
 
-  /// Walks back from the ends: the subsequence, and its matches, the last one first.
+  /// Backtracks through the table. Returns the subsequence, and stores its matches in reverse
+  /// order.
   std::string trace(std::vector<LcsMatch>* matches) {
     std::string common(length(), '\0');
     size_t left = common.size();

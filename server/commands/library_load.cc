@@ -10,7 +10,8 @@ namespace {
 
 using Pause = ScriptRunner::Pause;
 
-/// Of a millisecond each: a library only has to register its functions.
+/// The load timeout, in time slices of one millisecond. A library only has to register its
+/// functions.
 constexpr int kTurnsMax = 500;
 
 class TellLibraries final : public Task {
@@ -61,7 +62,7 @@ LoadLibraries::~LoadLibraries() {
 void LoadLibraries::start(Call& call) {
   runner_ = scripts_.take_runner();
   if (runner_ == nullptr) {
-    call.error("TRYAGAIN too many scripts run at this node, nothing was applied");
+    call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
     return;
   }
   go_on(call);
@@ -120,7 +121,7 @@ void LoadLibraries::fail(Call& call, const std::string& flaw) {
   call.error("ERR " + flaw);
 }
 
-/// Redis quotes it in one of both.
+/// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
 std::string LoadLibraries::name_for_error(const std::string& name) const {
   return from_ == From::kText ? "'" + name + "'" : name;
 }
@@ -133,7 +134,7 @@ void LoadLibraries::add(Call& call) {
   } else if (!change.function.empty()) {
     fail(call, "Function " + change.function + " already exists");
   } else if (!change.has_room) {
-    call.error("OOM the cluster keeps as many libraries as it may; see FUNCTION FLUSH");
+    call.error("OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
   } else {
     call.ask_service([&](NodeService& service, ClientToken token) {
       service.tell_libraries(token, std::make_shared<LibraryNews>(std::move(change.news)));

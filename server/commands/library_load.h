@@ -12,13 +12,13 @@
 
 namespace kindred {
 
-/// FUNCTION LOAD and RESTORE: runs the code of libraries, which tells their functions, then adds
-/// them all or none.
+/// Implements FUNCTION LOAD and FUNCTION RESTORE. It runs each library's code to discover its
+/// functions, and then adds either all the libraries or none.
 class LoadLibraries final : public Task {
  public:
   enum class From : uint8_t { kText, kDump };
 
-  /// They have no functions yet.
+  /// The task fills in the functions of `libraries`.
   LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> libraries,
                 LibraryStore::Policy policy, From from);
   ~LoadLibraries() override;
@@ -39,14 +39,14 @@ class LoadLibraries final : public Task {
   std::vector<std::shared_ptr<Library>> libraries_;
   LibraryStore::Policy policy_;
   From from_;
-  size_t next_ = 0;  // the one that loads
-  int turns_ = 0;    // that it has had
+  size_t next_ = 0;  // The index of the library that is loading.
+  int turns_ = 0;  // The number of time slices that this library has used.
 };
 
-/// Tells the other nodes of a change, then replies OK.
+/// Persists and replicates a change of the libraries, and then replies OK.
 void tell_libraries(Call& call, LibraryNews news);
 
-/// The present moment for changes that this node makes.
+/// Returns the timestamp for a library change that this node makes now.
 [[nodiscard]] LibraryStamp stamp_of(Call& call);
 
 }  // namespace kindred

@@ -16,7 +16,7 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// LMPOP, and those that wait: BLMPOP, BLPOP, BRPOP.
+/// Implements LMPOP, BLMPOP, BLPOP and BRPOP.
 class PopElements final : public PopFirst {
  public:
   using PopFirst::PopFirst;
@@ -32,7 +32,7 @@ class PopElements final : public PopFirst {
     return request;
   }
 
-  /// The last one taken was the farthest from the end.
+  /// Pushes the elements back in reverse, which restores their original order.
   ElementRequest request_back(const Items& items) const override {
     ElementRequest request;
     request.type = kTypeList;
@@ -70,7 +70,7 @@ void run_blmpop(Call& call) {
   }
 }
 
-/// BLPOP, BRPOP.
+/// Handles BLPOP and BRPOP.
 void run_bpop(Call& call) {
   PopOptions options;
   options.first_key = 1;
@@ -79,7 +79,7 @@ void run_bpop(Call& call) {
   start_waiting_pop<PopElements>(call, options, call.arg_count() - 1);
 }
 
-/// BLMOVE, BRPOPLPUSH.
+/// Handles BLMOVE and BRPOPLPUSH.
 void move_when_there(Call& call, ListEnd from, ListEnd to) {
   const auto timeout_ms = wait_seconds(call, call.arg_count() - 1);
   if (!timeout_ms) {
@@ -122,8 +122,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Moves an element from an end of a list to an end of another, and waits until "
-                "there is one.",
+     .summary = "Moves an element from one list to another. Blocks while the source is empty.",
      .syntax = "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout"},
     {.name = "blmpop",
      .id = CommandId::kBlmpop,
@@ -141,7 +140,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "7.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes elements off the first list that has some, and waits until one has.",
+     .summary = "Pops elements from the first non-empty list. Blocks while all are empty.",
      .syntax = "timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"},
     {.name = "blpop",
      .id = CommandId::kBlpop,
@@ -158,7 +157,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes the first element of the first list that has some, and waits until one has.",
+     .summary = "Pops the first element of the first non-empty list. Blocks while all are empty.",
      .syntax = "key [key ...] timeout"},
     {.name = "brpop",
      .id = CommandId::kBrpop,
@@ -175,7 +174,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes the last element of the first list that has some, and waits until one has.",
+     .summary = "Pops the last element of the first non-empty list. Blocks while all are empty.",
      .syntax = "key [key ...] timeout"},
     {.name = "brpoplpush",
      .id = CommandId::kBrpoplpush,
@@ -194,8 +193,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "2.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Moves the last element of a list to the beginning of another, and waits until "
-                "there is one.",
+     .summary = "Moves the last element of a list to the head of another. Blocks while the source is empty.",
      .syntax = "source destination timeout",
      .deprecated_since = "6.2.0",
      .replaced_by = "BLMOVE with RIGHT and LEFT"},
@@ -215,7 +213,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "7.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes elements off the first list that has some.",
+     .summary = "Pops elements from the first non-empty list.",
      .syntax = "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"},
 };
 

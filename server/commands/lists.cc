@@ -56,7 +56,7 @@ void tell_taken(Call& call, Outcome& outcome) {
   }
 }
 
-/// LPOP, RPOP: one element, or `count` in a list of their own.
+/// Handles LPOP and RPOP. The reply is one element, or an array if a count is given.
 void run_pop(Call& call) {
   if (call.arg_count() > 3) {
     call.error(arity_error(call.spec()));
@@ -91,9 +91,9 @@ void run_rpoplpush(Call& call) {
   call.start(std::make_unique<MoveElement>(ListEnd::kLast, ListEnd::kFirst));
 }
 
-// --- places ---
+// --- access by index ---
 
-/// Redis looks at the key before the place: it is told of a flaw only where there is something.
+/// Redis checks the key before the index, so an invalid index is reported only if the key exists.
 void tell_flaw_of_place(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
@@ -107,7 +107,8 @@ void tell_flaw_of_place(Call& call, Outcome& outcome) {
   }
 }
 
-/// The place at argument 2; nothing where something else is asked instead.
+/// Parses the index in argument 2. If it is invalid, submits a read that decides the reply, and
+/// returns nullopt.
 std::optional<int64_t> place_argument(Call& call) {
   const auto place = parse_int64(call.arg(2));
   if (!place) {
@@ -154,7 +155,7 @@ void tell_trimmed(Call& call, Outcome& outcome) {
   }
 }
 
-/// LRANGE, LTRIM: from one place to another.
+/// Handles LRANGE and LTRIM.
 void run_on_range(Call& call) {
   const bool trims = call.spec().id == CommandId::kLtrim;
   const auto first = integer_argument(call, 2);
@@ -169,7 +170,7 @@ void run_on_range(Call& call) {
   submit_request(call, request, trims ? tell_trimmed : tell_items);
 }
 
-// --- elements that are equal to one ---
+// --- search by value ---
 
 void run_lrem(Call& call) {
   const auto count = integer_argument(call, 2);
@@ -203,7 +204,7 @@ std::optional<FindOptions> find_options(Call& call) {
             "use negative to start from the end of the list");
         return std::nullopt;
       }
-      // The lowest number has no opposite: Redis takes it for the first one from the end.
+      // INT64_MIN cannot be negated. Redis treats it as -1.
       options.rank = *rank == std::numeric_limits<int64_t>::min() ? -1 : *rank;
     } else if (has_value && (is_word(word, "count") || is_word(word, "maxlen"))) {
       const bool is_count = is_word(word, "count");
@@ -271,7 +272,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the element at a place of a list.",
+     .summary = "Returns the element at an index of a list.",
      .syntax = "key index"},
     {.name = "linsert",
      .id = CommandId::kLinsert,
@@ -284,7 +285,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "2.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Puts an element before or after another one.",
+     .summary = "Inserts an element before or after another element.",
      .syntax = "key <BEFORE | AFTER> pivot element"},
     {.name = "llen",
      .id = CommandId::kLlen,
@@ -297,7 +298,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers how many elements a list has.",
+     .summary = "Returns how many elements a list has.",
      .syntax = "key"},
     {.name = "lmove",
      .id = CommandId::kLmove,
@@ -315,7 +316,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Moves an element from an end of a list to an end of another.",
+     .summary = "Pops an element from one list and pushes it to another.",
      .syntax = "source destination <LEFT | RIGHT> <LEFT | RIGHT>"},
     {.name = "lpop",
      .id = CommandId::kLpop,
@@ -331,7 +332,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes elements off the beginning of a list.",
+     .summary = "Removes and returns the first elements of a list.",
      .syntax = "key [count]"},
     {.name = "lpos",
      .id = CommandId::kLpos,
@@ -344,7 +345,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "6.0.6",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers at which places of a list an element stands.",
+     .summary = "Returns the indexes of matching elements in a list.",
      .syntax = "key element [RANK rank] [COUNT num-matches] [MAXLEN len]"},
     {.name = "lpush",
      .id = CommandId::kLpush,
@@ -357,7 +358,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Adds elements at the beginning of a list and answers how long it is.",
+     .summary = "Prepends elements to a list and returns its new length.",
      .syntax = "key element [element ...]"},
     {.name = "lpushx",
      .id = CommandId::kLpushx,
@@ -370,7 +371,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "2.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Adds elements at the beginning of a list that exists.",
+     .summary = "Prepends elements to a list only if the list exists.",
      .syntax = "key element [element ...]"},
     {.name = "lrange",
      .id = CommandId::kLrange,
@@ -383,7 +384,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the elements from one place of a list to another.",
+     .summary = "Returns a range of elements from a list.",
      .syntax = "key start stop"},
     {.name = "lrem",
      .id = CommandId::kLrem,
@@ -396,7 +397,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Removes elements that are equal to one.",
+     .summary = "Removes occurrences of an element from a list.",
      .syntax = "key count element"},
     {.name = "lset",
      .id = CommandId::kLset,
@@ -409,7 +410,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Sets the element at a place of a list.",
+     .summary = "Sets the element at an index of a list.",
      .syntax = "key index element"},
     {.name = "ltrim",
      .id = CommandId::kLtrim,
@@ -422,7 +423,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Removes all but the elements from one place of a list to another.",
+     .summary = "Trims a list to a range of elements.",
      .syntax = "key start stop"},
     {.name = "rpop",
      .id = CommandId::kRpop,
@@ -438,7 +439,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes elements off the end of a list.",
+     .summary = "Removes and returns the last elements of a list.",
      .syntax = "key [count]"},
     {.name = "rpoplpush",
      .id = CommandId::kRpoplpush,
@@ -471,7 +472,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Adds elements at the end of a list and answers how long it is.",
+     .summary = "Appends elements to a list and returns its new length.",
      .syntax = "key element [element ...]"},
     {.name = "rpushx",
      .id = CommandId::kRpushx,
@@ -484,7 +485,7 @@ constexpr CommandSpec kListsCommands[] = {
      .group = "list",
      .since = "2.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Adds elements at the end of a list that exists.",
+     .summary = "Appends elements to a list only if the list exists.",
      .syntax = "key element [element ...]"},
 };
 

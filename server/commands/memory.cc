@@ -13,13 +13,13 @@
 #include "server/commands/read.h"
 #include "server/commands/stages.h"
 
-// MEMORY. The process's memory is the node's.
+// Implements MEMORY. Its statistics describe this node's process.
 
 namespace kindred {
 
 namespace {
 
-/// A field of MEMORY STATS, and the one of INFO that tells the same.
+/// Maps a field of MEMORY STATS to the equivalent field of INFO.
 struct MemoryField {
   std::string_view name;
   std::string_view in_info;
@@ -45,7 +45,7 @@ constexpr MemoryField kMemoryFields[] = {
     {"fragmentation.bytes", "mem_fragmentation_bytes"},
 };
 
-/// Of the numbers that follow `mark` in the text.
+/// Returns the sum of the numbers that follow each occurrence of `mark` in `text`.
 double sum_behind(const std::string& text, const std::string& mark) {
   double sum = 0;
   for (size_t at = text.find(mark); at != std::string::npos; at = text.find(mark, at + 1)) {
@@ -80,10 +80,10 @@ class MemoryStats final : public Task {
   }
 };
 
-/// What a key takes beside its bytes and its values, about: record and index of one copy.
+/// The estimated record and index overhead of a key on one replica.
 constexpr size_t kKeyOverheadBytes = 64;
 
-/// Of a whole state, or of one string whose length was asked for.
+/// Replies with a size estimate, based on either the key's full state or a string's length.
 void tell_memory(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -99,13 +99,15 @@ void tell_memory(Call& call, Outcome& outcome) {
   call.reply().integer(static_cast<int64_t>(bytes) + (outcome.is_answered ? outcome.integer : 0));
 }
 
-/// A string's length is told by a node that holds it. Only siblings and elements are fetched.
+/// Implements MEMORY USAGE. For a plain string it fetches only the length. It fetches the full
+/// state only for collections and keys with siblings.
 class MemoryUsage final : public Stages {
  private:
   void begin(Call& call) override {
     question_ = encode_question({.what = StringQuestion::What::kLength});
     Operation length = operation(call, OpKind::kRead, 2);
-    length.flags = op_flag::kWantAnswer | op_flag::kWantState;  // no resolver hides siblings
+    // Request the state too, so that the conflict resolver does not hide siblings.
+    length.flags = op_flag::kWantAnswer | op_flag::kWantState;
     length.value = Value::borrowed(question_);
     ask_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {
       Outcome& outcome = outcomes.front();
@@ -140,8 +142,7 @@ void run_memory_doctor(Call& call) {
   const bool is_scattered = heap.fordblks > used && heap.fordblks > kWorthALook;
   call.reply().verbatim(
       "txt", is_scattered
-                 ? "The allocator holds more unused memory than is used: MEMORY PURGE gives back "
-                   "what it can.\n"
+                 ? "More than half of the allocator's memory is unused. Run MEMORY PURGE to release it.\n"
                  : "Nothing to report.\n");
 }
 
@@ -181,7 +182,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Puts the state of the memory into words.",
+     .summary = "Reports memory problems in plain text.",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
     {.name = "memory|help",
      .id = CommandId::kMemoryHelp,
@@ -199,7 +200,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Answers what the allocator counts.",
+     .summary = "Returns a notice that allocator statistics are not supported.",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
     {.name = "memory|purge",
      .id = CommandId::kMemoryPurge,
@@ -208,7 +209,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Gives unused memory back to the system.",
+     .summary = "Releases unused memory to the operating system.",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
     {.name = "memory|stats",
      .id = CommandId::kMemoryStats,
@@ -217,7 +218,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Answers what the memory of the node is used for.",
+     .summary = "Returns the memory usage statistics of this node.",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
     {.name = "memory|usage",
      .id = CommandId::kMemoryUsage,
@@ -240,7 +241,7 @@ constexpr CommandSpec kMemoryCommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells of memory.",
+     .summary = "Inspects memory usage.",
      .subcommands = kMemorySubcommands},
 };
 

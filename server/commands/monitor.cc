@@ -21,7 +21,7 @@ constexpr CommandSpec kMonitorCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Shows every command that this node takes, as it takes it."},
+     .summary = "Streams the commands that this node receives, in real time."},
 };
 
 }  // namespace

@@ -9,7 +9,7 @@
 
 namespace kindred {
 
-/// LEFT or RIGHT; nothing where the error is written.
+/// Parses LEFT or RIGHT. On failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<ListEnd> list_end_argument(Call& call, size_t index);
 
 /// Moves an element from the list at argument 1 to the list at argument 2, inside a procedure. It
@@ -26,7 +26,7 @@ class MoveElement final : public Stages {
   ListEnd from_;
   ListEnd to_;
   std::string element_;
-  std::string bytes_;  // of the current request
+  std::string bytes_;  // The storage for the encoded request in flight.
 };
 
 }  // namespace kindred

@@ -13,8 +13,8 @@
 #include "server/commands/read.h"
 #include "server/commands/stages.h"
 
-// These commands always run in a procedure. The only write that can be refused comes first, so a
-// command that fails changes nothing.
+// Implements COPY, MOVE, RENAME, RENAMENX and MSETNX. These always run in a procedure. The only
+// write that can be refused comes first, so a command that fails changes nothing.
 
 namespace kindred {
 
@@ -22,21 +22,21 @@ namespace {
 
 constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
 
-/// Where a key is copied to.
+/// The destination of a copy.
 struct CopyTarget {
   uint8_t database = 0;
   size_t argument = 2;
   bool only_if_absent = false;
 };
 
-/// Writes what the key at argument 1 holds to another, expiry and all.
+/// Copies the value and expiry time of the key in argument 1 to another key.
 class CopyTo : public Stages {
  public:
   explicit CopyTo(CopyTarget target) : target_(target) {}
 
  protected:
   virtual void source_missing(Call& call) = 0;
-  /// The target exists and is to be left alone.
+  /// Called if the destination exists and must not be overwritten.
   virtual void target_exists(Call& call) = 0;
   virtual void copied(Call& call) = 0;
 
@@ -108,7 +108,7 @@ class CopyTo : public Stages {
 
   CopyTarget target_;
   State source_;
-  std::string elements_;  // of a collection, on their way
+  std::string elements_;  // The encoded request that writes a collection's elements.
 };
 
 class CopyKey final : public CopyTo {
@@ -151,7 +151,7 @@ class Rename final : public CopyTo {
   bool tells_number_;
 };
 
-/// RENAME of a key to itself: whether it exists is all that counts.
+/// Handles renaming a key to itself, which only checks that the key exists.
 void rename_to_itself(Call& call, bool tells_number) {
   read_then(call, 1, [tells_number](Call& answered, Outcome& outcome) {
     if (answered.failed(outcome)) {

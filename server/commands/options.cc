@@ -104,13 +104,14 @@ std::optional<TimeArgument> expiry_word(std::string_view text) {
 
 namespace {
 
-/// Collects the words of SET and GETEX. The rules are Redis's: a word may come again, words that
-/// exclude each other may not meet.
+/// Parses the options of SET and GETEX. As in Redis, an option may be repeated, but conflicting
+/// options are an error.
 class StringWords {
  public:
   explicit StringWords(StringCommand command) : command_(command) {}
 
-  /// How many arguments the word at `index` takes with it; 0: a syntax error.
+  /// Parses the option at `index`. Returns the number of arguments consumed, or 0 for a syntax
+  /// error.
   size_t take(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     if (command_ == StringCommand::kSet) {
@@ -198,7 +199,7 @@ enum class VersionWord : uint8_t {
   kLocal
 };
 
-/// A word with a number of copies: where it goes and which commands know it.
+/// A quorum option, the field that it sets, and the commands that accept it.
 struct QuorumWord {
   std::string_view word;
   uint8_t QuorumSpec::*field;
@@ -244,7 +245,8 @@ VersionWord version_word(CommandId id, std::string_view text) {
   return VersionWord::kUnknown;
 }
 
-/// A quorum above N is refused with both numbers, by the ring where it is known.
+/// Parses a quorum option and checks it against the key's replication factor. On failure, writes an
+/// error reply and returns false.
 bool take_quorum(Call& call, size_t index, QuorumSpec* quorum) {
   const QuorumWord& entry = *find_quorum_word(call.spec().id, call.arg(index));
   const std::optional<int64_t> copies = integer_argument(call, index + 1);
@@ -261,7 +263,7 @@ bool take_quorum(Call& call, size_t index, QuorumSpec* quorum) {
     return false;
   }
   const ClusterDocument* cluster = call.hub().cluster();
-  constexpr size_t kKey = 1;  // of all commands that take quorums
+  constexpr size_t kKey = 1;  // Every command with quorum options has its key here.
   const int64_t replicas =
       cluster == nullptr ? 1 : cluster->replicas_of(call.session().key(call.arg(kKey)).partition);
   if (*copies > replicas) {
@@ -320,7 +322,7 @@ std::optional<VersionOptions> version_options(Call& call, size_t first) {
     i += has_value ? 2 : 1;
   }
   if (options.field && options.expire_at_ms != 0) {
-    call.error("ERR a field has no time of its own: EXPIRE gives its key one");
+    call.error("ERR a field cannot have its own expiry time; use EXPIRE on the key instead");
     return std::nullopt;
   }
   return options;

@@ -9,33 +9,33 @@
 
 namespace kindred {
 
-/// Whether `text` is `word` but for case. `word` is in lower case.
+/// Returns whether `text` equals `word`, ignoring case. `word` must be lowercase.
 [[nodiscard]] bool is_word(std::string_view text, std::string_view word);
 
-/// A time as the commands on expiry take it.
+/// Describes the format of an expiry argument.
 struct TimeArgument {
-  bool in_seconds = false;   // else milliseconds
-  bool is_absolute = false;  // unix time, else from now
+  bool in_seconds = false;  // If false, the unit is milliseconds.
+  bool is_absolute = false;  // Whether the value is a Unix time rather than a TTL.
 };
 
-/// The unix milliseconds that `value` means; nothing where they fit no 64-bit integer.
+/// Converts `value` to Unix milliseconds. Returns nullopt on overflow.
 [[nodiscard]] std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t now_ms);
 
-/// An argument as an integer. Where it is none the error is written, and nothing returned.
+/// Parses an argument as an integer. On failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<int64_t> integer_argument(Call& call, size_t index);
 
-/// The same for a cursor of SCAN and its relatives, as Redis reads it: strtoul of the whole text,
-/// without a leading space.
+/// Parses a SCAN cursor as Redis does, with strtoul() but without leading whitespace. On failure,
+/// writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> cursor_argument(Call& call, size_t index);
 
-/// The same for the time to live that comes with a value (SET, SETEX, GETEX, DPUT), as absolute
-/// milliseconds: it must lie in the future where it counts from now, and be positive anyhow.
+/// Parses the positive expiry argument of SET, SETEX, GETEX or DPUT into Unix milliseconds. On
+/// failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> expiry_argument(Call& call, size_t index, TimeArgument kind);
 
-/// Which of EX, PX, EXAT, PXAT a word is.
+/// Parses EX, PX, EXAT or PXAT. Returns nullopt for any other text.
 [[nodiscard]] std::optional<TimeArgument> expiry_word(std::string_view text);
 
-/// What SET and GETEX take after their fixed arguments.
+/// The options of SET and GETEX.
 struct StringOptions {
   string_change::SetTerms terms;
   bool persist = false;
@@ -45,11 +45,11 @@ enum class StringCommand : uint8_t { kSet, kGetex };
 [[nodiscard]] std::optional<StringOptions> string_options(Call& call, size_t first,
                                                           StringCommand command);
 
-/// Options of the commands with versions.
+/// The options of DGET, DPUT and DDEL.
 struct VersionOptions {
   QuorumSpec quorum;
   uint64_t expire_at_ms = 0;
-  std::optional<std::string_view> field;  // of a hash or set
+  std::optional<std::string_view> field;  // A hash field, or a set or sorted set member.
   bool with_meta = false;
   bool local = false;
 };

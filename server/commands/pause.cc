@@ -8,7 +8,7 @@
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
 
-// CLIENT PAUSE and UNPAUSE, for the clients of all workers.
+// Implements CLIENT PAUSE and CLIENT UNPAUSE, which apply to the clients of all workers.
 
 namespace kindred {
 

@@ -17,7 +17,7 @@ namespace {
 void write_coordinate(double degrees, ReplyWriter& reply) {
   const std::string text = format_long_double(degrees);
   if (reply.version() == RespVersion::kResp3) {
-    reply.raw("," + text + "\r\n");  // not as number() writes a score
+    reply.raw("," + text + "\r\n");  // number() would format the digits differently from Redis.
   } else {
     reply.bulk(text);
   }

@@ -5,18 +5,19 @@
 #include "replication/types/geo_hash.h"
 #include "server/session/call.h"
 
-// What the commands on places share: points and units as arguments, distances and points as
-// replies.
+// Argument parsing and reply formatting that the geo commands share.
 
 namespace kindred {
 
-/// Longitude and latitude from that argument on. Where they are none the error is written.
+/// Parses a longitude and latitude starting at argument `index`. On failure, writes an error reply
+/// and returns nullopt.
 [[nodiscard]] std::optional<GeoPoint> point_argument(Call& call, size_t index);
 
-/// How many metres a unit has. Where it is none the error is written.
+/// Parses a distance unit and returns its length in metres. On failure, writes an error reply and
+/// returns nullopt.
 [[nodiscard]] std::optional<double> unit_argument(Call& call, size_t index);
 
-/// With four decimals, as Redis rounds them.
+/// Writes a distance rounded to four decimals, as Redis does.
 void write_distance(double distance, ReplyWriter& reply);
 void write_point(const GeoPoint& point, ReplyWriter& reply);
 

@@ -77,14 +77,14 @@ void PopFirst::try_all(Call& call) {
   try_next(call);
 }
 
-/// Most keys of many are empty, which can be asked of many at once. What woke the client
-/// may not be seen yet by who only reads.
+/// Checks the sizes of many keys in parallel, since most are usually empty. A key that woke the
+/// client is tried even if it looks empty, because a plain read may not see the write yet.
 void PopFirst::look_at(Call& call, size_t first) {
   ElementRequest count;
   count.type = request().type;
   count.what = ElementRequest::What::kCount;
   std::vector<Operation> looks;
-  constexpr size_t kAtOnce = 256;  // each may go through a long list
+  constexpr size_t kAtOnce = 256;  // The batch is limited because each read may scan a long list.
   const size_t end = std::min(options_.keys, first + kAtOnce);
   looks.reserve(end - first);
   for (size_t key = first; key < end; ++key) {
@@ -134,7 +134,9 @@ void PopFirst::took(Call& call, uint32_t key, Outcome& outcome) {
   const bool has_failed = outcome.code != OutcomeCode::kOk;
   const Items items = has_failed ? Items() : items_of(outcome);
   if (!has_failed && items.empty() && wait_ && wait_->is_behind_others()) {
-    return wait_->found_nothing(call);  // what they leave of this key goes before the next keys
+    // The key may only look empty because other clients have priority. Elements that they leave
+    // must be popped before those of later keys.
+    return wait_->found_nothing(call);
   }
   if (has_failed ? wait_ && wait_->passes_over(outcome) : items.empty()) {
     return try_next(call);

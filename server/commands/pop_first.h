@@ -14,36 +14,38 @@
 
 namespace kindred {
 
-/// What ZMPOP and LMPOP are told: numkeys key [key ...] <MIN | MAX> [COUNT count].
+/// The parsed arguments of ZMPOP and LMPOP: numkeys key [key ...] <MIN | MAX> [COUNT count].
 struct PopOptions {
-  size_t first_key = 0;  // argument
+  size_t first_key = 0;  // The argument index of the first key.
   size_t keys = 0;
   bool is_from_end = false;
   int64_t count = 1;
 };
-/// `at`: where numkeys stands; `begin`, `end`: the words for the two sides, in small letters.
-/// Nothing where the error is written.
+/// Parses the arguments, starting with numkeys at index `at`. `begin` and `end` are the lowercase
+/// names of the two sides, such as "left" and "right". On failure, writes an error reply and
+/// returns nullopt.
 [[nodiscard]] std::optional<PopOptions> pop_options(Call& call, size_t at, std::string_view begin,
                                                     std::string_view end);
 
-/// Takes elements of the first key that has some, and may wait until one has. The keys may lie at
-/// different nodes, so each is asked by itself.
+/// Pops elements from the first non-empty key, and optionally blocks until there is one. Each key
+/// is tried separately, because the keys may be on different nodes.
 class PopFirst : public Stages {
  public:
   explicit PopFirst(const PopOptions& options) : options_(options) {}
 
-  /// It waits for so long; 0: for ever.
+  /// Makes the command blocking. A timeout of 0 waits forever.
   void set_timeout(uint64_t timeout_ms) { timeout_ms_ = timeout_ms; }
 
  protected:
   using Items = std::vector<std::string_view>;
 
   const PopOptions& options() const { return options_; }
-  /// The request that takes them. What it borrows lives as long as this.
+  /// Returns the request that pops the elements. It may point into this object.
   virtual ElementRequest request() const = 0;
-  /// The one that puts back what was taken, as its client is gone. Borrows the items too.
+  /// Returns the request that restores popped elements if the client has disconnected. It may point
+  /// into `items`.
   virtual ElementRequest request_back(const Items& items) const = 0;
-  /// Writes the reply: what was taken, and of which key.
+  /// Writes the reply for the `items` that were popped from `key`.
   virtual void tell(Call& call, std::string_view key, const Items& items) = 0;
 
  private:
@@ -59,14 +61,14 @@ class PopFirst : public Stages {
   PopOptions options_;
   std::optional<uint64_t> timeout_ms_;
   std::optional<KeyWait> wait_;
-  std::vector<uint32_t> keys_;       // to be tried, as numbers from 0 on
-  std::vector<uint32_t> promising_;  // that woke the client
+  std::vector<uint32_t> keys_;  // The zero-based numbers of the keys to try.
+  std::vector<uint32_t> promising_;  // The keys that woke the client.
   size_t next_ = 0;
-  size_t looked_at_ = 0;  // so many keys, of several
-  std::string bytes_;     // of the request under way
+  size_t looked_at_ = 0;  // How many keys have had their size checked.
+  std::string bytes_;  // The storage for the encoded request in flight.
 };
 
-/// BLMPOP and its like: a Pop that waits for as long as the argument at `timeout_index` says.
+/// Starts a blocking pop, such as BLMPOP, whose timeout is in argument `timeout_index`.
 template <typename Pop>
 void start_waiting_pop(Call& call, const PopOptions& options, size_t timeout_index) {
   if (const auto timeout_ms = wait_seconds(call, timeout_index); timeout_ms) {

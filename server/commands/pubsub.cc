@@ -8,7 +8,7 @@
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
 
-// Messages between clients: SUBSCRIBE and its kin, PUBLISH, PUBSUB.
+// Implements the pub/sub commands.
 
 namespace kindred {
 
@@ -30,7 +30,8 @@ ListenKind listen_kind_of(CommandId id) {
   }
 }
 
-/// What replies count: shard channels by themselves, channels and patterns together.
+/// Returns the subscription count for a reply. Channels and patterns are counted together, and
+/// shard channels separately.
 int64_t counted_channels(const Session& session, ListenKind kind) {
   const ListenedNames& names = session.listened();
   const size_t count =
@@ -40,8 +41,8 @@ int64_t counted_channels(const Session& session, ListenKind kind) {
   return static_cast<int64_t>(count);
 }
 
-/// One line of the reply: ["subscribe", name, count].
-/// It is a message, not a reply: CLIENT REPLY OFF leaves it.
+/// Writes one confirmation, such as ["subscribe", name, count]. It is a push message, so CLIENT
+/// REPLY OFF does not suppress it.
 void tell_change(Call& call, ListenKind kind, const std::string* name) {
   call.slot().suppressed = false;
   ReplyWriter& reply = call.reply();
@@ -55,7 +56,8 @@ void tell_change(Call& call, ListenKind kind, const std::string* name) {
   reply.integer(counted_channels(call.session(), kind));
 }
 
-/// Asks all nodes. Their clients hear of a publication before it is answered.
+/// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
+/// publisher receives its reply.
 class AskListeners final : public Task {
  public:
   AskListeners(Call& call, Question::Kind kind, std::span<const std::string_view> words)
@@ -101,7 +103,7 @@ class AskListeners final : public Task {
   }
 
  private:
-  Question question_;  // once it is asked: as much of it as the reply needs
+  Question question_;  // After start(), this keeps only the parts that the reply needs.
 };
 
 void run_subscribe(Call& call) {
@@ -169,7 +171,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Answers the channels that clients of all nodes listen to.",
+     .summary = "Lists the channels that have subscribers on any node.",
      .syntax = "[pattern]"},
     {.name = "pubsub|help",
      .id = CommandId::kPubsubHelp,
@@ -189,7 +191,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(1)",
-     .summary = "Answers how many patterns clients of all nodes listen to."},
+     .summary = "Returns the number of distinct patterns subscribed to across all nodes."},
     {.name = "pubsub|numsub",
      .id = CommandId::kPubsubNumsub,
      .run = run_pubsub_numsub,
@@ -199,7 +201,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels named",
-     .summary = "Answers how many clients of all nodes listen to channels.",
+     .summary = "Returns the number of subscribers of channels across all nodes.",
      .syntax = "[channel ...]"},
     {.name = "pubsub|shardchannels",
      .id = CommandId::kPubsubShardchannels,
@@ -210,7 +212,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Answers the shard channels that clients of all nodes listen to.",
+     .summary = "Lists the shard channels that have subscribers on any node.",
      .syntax = "[pattern]"},
     {.name = "pubsub|shardnumsub",
      .id = CommandId::kPubsubShardnumsub,
@@ -221,7 +223,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels named",
-     .summary = "Answers how many clients of all nodes listen to shard channels.",
+     .summary = "Returns the number of subscribers of shard channels across all nodes.",
      .syntax = "[shardchannel ...]"},
 };
 
@@ -238,7 +240,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of patterns",
-     .summary = "Listens to the channels that match.",
+     .summary = "Subscribes to the channels that match patterns.",
      .syntax = "pattern [pattern ...]"},
     {.name = "publish",
      .id = CommandId::kPublish,
@@ -250,9 +252,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .channels = {.first = 1},
      .group = "pubsub",
      .since = "2.0.0",
-     .complexity = "O(N) in the number of listeners and patterns",
-     .summary = "Tells those who listen to a channel, at every node, at most once; answers how "
-                "many they are.",
+     .complexity = "O(N) in the number of subscribers and patterns",
+     .summary = "Sends a message to a channel's subscribers on all nodes, and returns their number. Delivery is at most once.",
      .syntax = "channel message"},
     {.name = "pubsub",
      .id = CommandId::kPubsub,
@@ -260,7 +261,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.8.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells of channels and those who listen.",
+     .summary = "Inspects channels and subscriptions.",
      .subcommands = kPubsubSubcommands},
     {.name = "punsubscribe",
      .id = CommandId::kPunsubscribe,
@@ -273,7 +274,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of patterns",
-     .summary = "Listens no more to patterns; to none, where none is named.",
+     .summary = "Unsubscribes from the given patterns, or from all patterns.",
      .syntax = "[pattern ...]"},
     {.name = "spublish",
      .id = CommandId::kSpublish,
@@ -286,8 +287,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .channels = {.first = 1},
      .group = "pubsub",
      .since = "7.0.0",
-     .complexity = "O(N) in the number of listeners",
-     .summary = "Tells those who listen to a shard channel, at every node, at most once.",
+     .complexity = "O(N) in the number of subscribers",
+     .summary = "Sends a message to a shard channel's subscribers on all nodes. Delivery is at most once.",
      .syntax = "shardchannel message"},
     {.name = "ssubscribe",
      .id = CommandId::kSsubscribe,
@@ -302,7 +303,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Listens to shard channels.",
+     .summary = "Subscribes to shard channels.",
      .syntax = "shardchannel [shardchannel ...]"},
     {.name = "subscribe",
      .id = CommandId::kSubscribe,
@@ -316,7 +317,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Listens to channels.",
+     .summary = "Subscribes to channels.",
      .syntax = "channel [channel ...]"},
     {.name = "sunsubscribe",
      .id = CommandId::kSunsubscribe,
@@ -330,7 +331,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Listens no more to shard channels.",
+     .summary = "Unsubscribes from the given shard channels, or from all shard channels.",
      .syntax = "[shardchannel ...]"},
     {.name = "unsubscribe",
      .id = CommandId::kUnsubscribe,
@@ -343,7 +344,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of channels",
-     .summary = "Listens no more to channels; to none, where none is named.",
+     .summary = "Unsubscribes from the given channels, or from all channels.",
      .syntax = "[channel ...]"},
 };
 

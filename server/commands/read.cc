@@ -52,13 +52,13 @@ namespace {
 void tell_results(const Outcome& outcome, Call& call) {
   std::vector<BitfieldResult> results;
   if (!decode_results(outcome.value.bytes(), &results)) {
-    call.error("ERR the coordinator's answer could not be read");
+    call.error("ERR could not decode the response from the coordinating node");
     return;
   }
   write_results(results, call.reply());
 }
 
-/// DUMP of a large value.
+/// Encodes the DUMP payload of a large value on a background thread.
 class TellPayload final : public Stages {
  public:
   TellPayload(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
@@ -91,7 +91,8 @@ void tell_payload(Call& call, const Outcome& outcome) {
 
 void tell_answer(Call& call, Outcome& outcome) {
   StringQuestion question;
-  static_cast<void>(decode_question(call.slot().key, &question));  // made by ask_string()
+  // Decoding cannot fail, because ask_string() encoded the query.
+  static_cast<void>(decode_question(call.slot().key, &question));
   if (call.failed(outcome)) {
     return;
   }

@@ -12,32 +12,34 @@
 
 namespace kindred {
 
-/// What a plain read found, resolved: null where none lives. Lives as long as
-/// `outcome`.
+/// Returns the winning version of a plain read, or null if the key does not exist. The pointer is
+/// valid as long as `outcome`.
 [[nodiscard]] inline const Sibling* found_sibling(const Outcome& outcome, uint64_t now_ms) {
   return winner(outcome.state, now_ms);
 }
 
-/// What TYPE answers, and the type of such a name; nothing for a name of none.
+/// These convert between a data type and the name that TYPE reports for it.
 [[nodiscard]] std::string_view name_of_type(uint8_t type);
 [[nodiscard]] std::optional<uint8_t> type_named(std::string_view name);
 
 enum class StringRead : uint8_t {
-  kFailed,   // the error is written
-  kMissing,  // `value` is empty
+  kFailed,  // An error reply has been written.
+  kMissing,  // The key does not exist, and `value` is empty.
   kFound,
 };
 
-/// A plain read's answer as a string. `value` lives as long as `outcome`.
+/// Extracts the string from a plain read. `value` is valid as long as `outcome`.
 StringRead read_string(Call& call, const Outcome& outcome, std::string_view* value);
 
-/// The same of an outcome that is kOk, into a value that is kept; false for any other type.
+/// Extracts the string from a successful read into an owned value. Returns false if the key is
+/// missing or has another type.
 bool find_string(Call& call, Outcome& outcome, Value* value);
 
-/// BITFIELD's reply.
+/// Writes the reply to BITFIELD.
 void write_results(const std::vector<BitfieldResult>& results, ReplyWriter& reply);
 
-/// Asks a question about the string at that key, and replies with the answer: a number, or bytes.
+/// Submits a query, such as a length or range, about the key at argument `key_index`, and replies
+/// with the result.
 void ask_string(Call& call, const StringQuestion& question, size_t key_index = 1);
 
 }  // namespace kindred

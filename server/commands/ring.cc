@@ -1,4 +1,5 @@
-// What RING tells of the ring, its members and what is on its way. Changes: ring_changes.cc.
+// The RING command table and most of its reporting subcommands. ring_changes.cc has the subcommands
+// that change the ring.
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -18,7 +19,7 @@ namespace kindred {
 
 namespace {
 
-/// A number among the directives; 0 where it is none.
+/// Returns the value of a numeric directive, or 0 if it is not a number.
 uint64_t directive_number(Call& call, std::string_view name) {
   uint64_t number = 0;
   for (const auto& [key, value] : call.service().config_get({std::string(name)})) {
@@ -69,7 +70,8 @@ class Hints final : public Task {
   }
 };
 
-/// RING TRANSFERS: the partitions that move, and this node's copies that are not whole.
+/// Implements RING TRANSFERS, which lists the moving partitions and this node's bootstrapping
+/// replicas.
 class TellTransfers final : public Task {
  public:
   void start(Call& call) override {
@@ -119,7 +121,7 @@ class TellTransfers final : public Task {
   }
 };
 
-/// RING REPAIR: one entry a partition that was compared.
+/// Implements RING REPAIR, which replies with one entry for each compared partition.
 class Repair final : public Task {
  public:
   explicit Repair(std::optional<PartitionIndex> partition) : partition_(partition) {}
@@ -152,8 +154,8 @@ class Repair final : public Task {
 
  private:
   void refuse(Call& call, const RingView& view) const {
-    std::string error = "ERR this node holds no copy of partition " + std::to_string(*partition_) +
-                        "; those that do:";
+    std::string error = "ERR this node holds no replica of partition " + std::to_string(*partition_) +
+                        "; run the command on one of:";
     for (const NodeId owner : view.cluster->serving_owners(*partition_)) {
       error += ' ' + view.name_of(owner);
     }
@@ -224,7 +226,7 @@ void run_ring_transfers(Call& call) {
 
 constexpr std::string_view kFacts = "nondeterministic_output";
 
-/// What an operator asks about the ring.
+/// Builds the table entry of a read-only RING subcommand.
 constexpr CommandSpec question(std::string_view name, CommandId id, CommandHandler run,
                                std::string_view summary, std::string_view complexity) {
   return {.name = name,
@@ -240,14 +242,15 @@ constexpr CommandSpec question(std::string_view name, CommandId id, CommandHandl
           .tips = kFacts};
 }
 
-/// What an operator changes. `arity` and `syntax` as in CommandSpec.
+/// Builds the table entry of a RING subcommand that changes the cluster.
 constexpr CommandSpec change_row(std::string_view name, CommandId id, CommandHandler run, int arity,
                                  std::string_view summary, std::string_view syntax) {
   return {.name = name,
           .id = id,
           .run = run,
           .waits_for_all = true,
-          .needs_cluster = id != CommandId::kRingJoin,  // also at a node that waits to be let in
+          // RING JOIN also runs on a node that has not joined yet.
+          .needs_cluster = id != CommandId::kRingJoin,
           .arity = arity,
           .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
                     CommandFlag::kNoMulti},
@@ -268,18 +271,18 @@ constexpr CommandSpec kRingSubcommands[] = {
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
      .group = "ring",
      .since = "0.1.0",
-     .complexity = "O(N) in the number of bytes not yet in files of their own",
-     .summary = "Makes every node keep a copy of all that it holds now, under that name.",
+     .complexity = "O(N) in the size of the data that has not been flushed to data files",
+     .summary = "Creates a named backup of the current data on every node.",
      .syntax = "name",
      .tips = kFacts},
     change_row(
         "ring|clear", CommandId::kRingClear, run_ring_clear, -2,
-        "Drops the staged changes; GOSSIP: this node forgets what was said about the members.",
+        "Discards the staged changes. With GOSSIP, clears this node's gossip state instead.",
         "[GOSSIP]"),
     change_row("ring|commit", CommandId::kRingCommit, run_ring_commit, 2,
-               "Commits the staged changes and answers the new epoch.", ""),
+               "Commits the staged membership changes and returns the new epoch.", ""),
     change_row("ring|drain", CommandId::kRingDrain, run_ring_drain, 2,
-               "Leaves coordination to other nodes until this one is restarted.", ""),
+               "Stops this node from coordinating requests until it is restarted.", ""),
     {.name = "ring|help",
      .id = CommandId::kRingHelp,
      .run = run_help,
@@ -290,20 +293,20 @@ constexpr CommandSpec kRingSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Lists the subcommands."},
     question("ring|hints", CommandId::kRingHints, run_ring_hints,
-             "Lists the hints that this node keeps, by the node they are for.",
+             "Lists the writes that this node holds for unreachable nodes (hints), by target.",
              "O(N) in the number of members"),
     change_row(
         "ring|join", CommandId::kRingJoin, run_ring_join, -3,
-        "Stages that a waiting node joins; asked at the waiting node, the member to join at.",
+        "Stages a join. On a member, name the new node. On the new node, name any member.",
         "host:peerport [NOW]"),
     change_row("ring|leave", CommandId::kRingLeave, run_ring_leave, -2,
-               "Stages that a node hands everything over and goes; this one, if none is named.",
+               "Stages the graceful removal of a node, by default this one, with data handoff.",
                "[node] [NOW]"),
     question("ring|members", CommandId::kRingMembers, run_ring_members,
-             "Lists the members, what they hold and whether they are up.",
+             "Lists the members with their state and their share of the partitions.",
              "O(N) in the number of partitions"),
     question("ring|owners", CommandId::kRingOwners, run_ring_owners,
-             "Lists for each partition its slots and the nodes that hold it.",
+             "Lists the hash slots and replicas of each partition.",
              "O(N) in the number of partitions"),
     {.name = "ring|preflist",
      .id = CommandId::kRingPreflist,
@@ -314,14 +317,14 @@ constexpr CommandSpec kRingSubcommands[] = {
      .group = "ring",
      .since = "0.1.0",
      .complexity = "O(N) in the number of members",
-     .summary = "Lists the nodes that a key lives on, and those that stand in for them, in order.",
+     .summary = "Lists a key's replicas and then its fallback nodes, in order of preference.",
      .syntax = "key",
      .tips = kFacts},
     question("ring|plan", CommandId::kRingPlan, run_ring_plan,
-             "Shows what committing the staged changes would move.",
+             "Shows the data transfers that the staged changes would cause.",
              "O(N) in the number of partitions"),
     change_row("ring|remove", CommandId::kRingRemove, run_ring_remove, -3,
-               "Stages that a dead node is taken off the ring; FORCE: at once, without a majority.",
+               "Stages the removal of a dead node. FORCE removes it at once, without a majority.",
                "node [FORCE] [NOW]"),
     {.name = "ring|repair",
      .id = CommandId::kRingRepair,
@@ -332,17 +335,15 @@ constexpr CommandSpec kRingSubcommands[] = {
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
      .group = "ring",
      .since = "0.1.0",
-     .complexity = "O(N) in the number of keys that differ and of partitions",
-     .summary =
-         "Compares this node's copies, or the one of a partition, with the other owners' now "
-         "and repairs what differs.",
+     .complexity = "O(N) in the number of partitions and differing keys",
+     .summary = "Compares this node's partitions, or one of them, with their other replicas and repairs any differences.",
      .syntax = "[partition]",
      .tips = kFacts},
     change_row("ring|replace", CommandId::kRingReplace, run_ring_replace, -4,
-               "Stages that a waiting node takes the places of a dead one.",
+               "Stages the replacement of a dead node by a node that is waiting to join.",
                "dead host:peerport [NOW]"),
     question("ring|status", CommandId::kRingStatus, run_ring_status,
-             "Sums up the ring: its epoch, quorums, members and what is moving.",
+             "Summarizes the ring's epoch, quorums, members and pending transfers.",
              "O(N) in the number of partitions"),
     question("ring|transfers", CommandId::kRingTransfers, run_ring_transfers,
              "Lists the partitions that are moving.", "O(N) in the number of moving partitions"),
@@ -355,8 +356,8 @@ constexpr CommandSpec kRingCommands[] = {
      .flags = {CommandFlag::kAdmin},
      .group = "ring",
      .since = "0.1.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands on the ring and its members.",
+     .complexity = "Depends on the subcommand",
+     .summary = "Inspects and changes cluster membership and partition ownership.",
      .subcommands = kRingSubcommands},
 };
 

@@ -1,4 +1,4 @@
-// RING's changes: what operators stage, look at, commit or drop.
+// The RING subcommands that stage, preview, commit and discard ring changes.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -16,7 +16,8 @@ namespace kindred {
 
 namespace {
 
-/// Asks the node for a change; answers the epoch that it became part of, or that it is staged.
+/// Requests a ring change. Replies with the new epoch if the change was committed, and otherwise
+/// with OK.
 class ChangeRing final : public Task {
  public:
   explicit ChangeRing(RingRequest request) : request_(std::move(request)) {}
@@ -42,8 +43,8 @@ class ChangeRing final : public Task {
   bool tells_epoch_ = false;
 };
 
-/// Takes the words NOW and FORCE off the end; what is left are nodes. Nothing with the error
-/// written where they are not as many as there should be.
+/// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
+/// failure, writes an error reply and returns nullopt.
 std::optional<RingRequest> ring_request(Call& call, RingRequest::Kind kind, size_t nodes_min,
                                         size_t nodes_max) {
   RingRequest request;
@@ -75,14 +76,15 @@ void change(Call& call, RingRequest::Kind kind, size_t nodes_min, size_t nodes_m
   }
 }
 
-/// Copies that a node has to get of one that moves.
+/// Returns the number of new replicas that a partition move creates.
 size_t copies_to_get(const RingPlan::PartitionMove& move) {
   return static_cast<size_t>(std::count_if(move.to.begin(), move.to.end(), [&](NodeId node) {
     return std::find(move.from.begin(), move.from.end(), node) == move.from.end();
   }));
 }
 
-/// RING PLAN. Bytes are reckoned by what this node's copies hold on average.
+/// Implements RING PLAN. Transfer sizes are estimated from the average size of this node's
+/// replicas.
 class Plan final : public Task {
  public:
   void start(Call& call) override {
@@ -101,7 +103,7 @@ class Plan final : public Task {
       return;
     }
     bytes_a_copy_ = figures.copies == 0 ? 0 : figures.data_bytes / figures.copies;
-    // Nodes that are yet to join, or to go, have names too.
+    // Include joining and leaving nodes, so that the reply can show their names.
     ClusterDocument planned;
     planned.members = std::move(plan.members);
     for (const Member& member : view.cluster->members) {
@@ -153,7 +155,7 @@ class Plan final : public Task {
   uint64_t bytes_a_copy_ = 0;
 };
 
-/// Asks the node to do something to itself.
+/// Calls a NodeService method that takes no arguments, and replies with its status.
 class OrderNode final : public Task {
  public:
   using Request = void (NodeService::*)(ClientToken);

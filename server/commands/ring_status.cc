@@ -1,4 +1,4 @@
-// RING STATUS and RING MEMBERS.
+// Builds the replies to RING STATUS and RING MEMBERS.
 #include <algorithm>
 #include <cstdio>
 #include <map>
@@ -13,7 +13,7 @@ namespace kindred {
 
 namespace {
 
-/// What a member holds of the ring, and, while partitions move, what it is to hold.
+/// How many partitions a member serves, is first in the preference list for, and is receiving.
 struct Holding {
   uint64_t partitions = 0;
   uint64_t first_places = 0;
@@ -22,7 +22,7 @@ struct Holding {
 
 struct Holdings {
   std::map<NodeId, Holding> by_node;
-  uint64_t copies = 0;  // that serve
+  uint64_t copies = 0;  // The total number of serving replicas.
 };
 
 Holdings holdings(const ClusterDocument& cluster) {
@@ -48,7 +48,7 @@ Holdings holdings(const ClusterDocument& cluster) {
   return all;
 }
 
-/// In percent: "33.3".
+/// Formats a share as a percentage, such as "33.3".
 std::string share_text(uint64_t part, uint64_t total) {
   char text[16];
   std::snprintf(text, sizeof(text), "%.1f",
@@ -56,7 +56,7 @@ std::string share_text(uint64_t part, uint64_t total) {
   return text;
 }
 
-/// "up" or "down" as this node sees it; of one that is on its way out, "leaving" while it is up.
+/// Returns "up", "down" or "leaving", as seen from this node.
 std::string_view state_of(const RingView& view, const Member& member) {
   if (!view.is_up(member.id)) {
     return "down";
@@ -78,7 +78,8 @@ std::string_view word_text(SwimState word) {
   return "unknown";
 }
 
-/// What is said of a member, and when it last answered this node: -1 where it has not.
+/// Writes a member's gossip state and the time since its last response, which is -1 if it has never
+/// responded.
 void write_gossip(ReplyWriter& reply, const RingView& view, NodeId member) {
   const MemberStatus status = status_of(view.statuses, member);
   const uint64_t answered_ms = member == view.self ? view.mono_ms : status.answered_ms;

@@ -47,7 +47,7 @@ class Kill final : public Task {
   bool of_functions_;
 };
 
-/// Tells of the function that runs for longest.
+/// Implements FUNCTION STATS, which reports the longest-running function in the cluster.
 class FunctionStats final : public Task {
  public:
   void start(Call& call) override {
@@ -89,7 +89,7 @@ class FunctionStats final : public Task {
   }
 
  private:
-  std::shared_ptr<const LibraryTable> table_;  // as the command found it
+  std::shared_ptr<const LibraryTable> table_;  // The libraries when the command started.
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE.
+// Implements SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE.
 #include <memory>
 #include <string>
 
@@ -38,7 +38,8 @@ void run_save(Call& call) {
   call.start(std::make_unique<Save>(false));
 }
 
-/// SCHEDULE puts a checkpoint off in Redis while it rewrites its log, which is never the case here.
+/// SCHEDULE is ignored. In Redis it defers the save during an AOF rewrite, which Kindred never
+/// does.
 void run_bgsave(Call& call) {
   const bool valid =
       call.arg_count() == 1 || (call.arg_count() == 2 && is_word(call.arg(1), "schedule"));
@@ -49,7 +50,7 @@ void run_bgsave(Call& call) {
   call.start(std::make_unique<Save>(true));
 }
 
-/// There is no such file: engines keep their logs in order by themselves.
+/// Does nothing, because there is no append-only file. Storage engines compact their own logs.
 void run_bgrewriteaof(Call& call) {
   call.reply().simple_string("Background append only file rewriting started");
 }
@@ -68,7 +69,7 @@ constexpr CommandSpec kSaveCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers as Redis does; the engine keeps its log in order by itself."},
+     .summary = "Has no effect, because the storage engine compacts its own log."},
     {.name = "bgsave",
      .id = CommandId::kBgsave,
      .run = run_bgsave,
@@ -78,8 +79,8 @@ constexpr CommandSpec kSaveCommands[] = {
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoAsyncLoading},
      .group = "server",
      .since = "1.0.0",
-     .complexity = "O(N) in the size of the node's data; the engine may need next to nothing",
-     .summary = "Begins a checkpoint of the node's data, and answers at once.",
+     .complexity = "Up to O(N) in the size of the node's data, depending on the storage engine",
+     .summary = "Starts a checkpoint of this node's data in the background.",
      .syntax = "[SCHEDULE]"},
     {.name = "lastsave",
      .id = CommandId::kLastsave,
@@ -90,8 +91,7 @@ constexpr CommandSpec kSaveCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary =
-         "Answers when the node's last checkpoint was made, or else when it started: unix seconds.",
+     .summary = "Returns the Unix time of this node's last checkpoint, or of its start if there has been none.",
      .tips = "nondeterministic_output"},
     {.name = "save",
      .id = CommandId::kSave,
@@ -103,8 +103,8 @@ constexpr CommandSpec kSaveCommands[] = {
                CommandFlag::kNoMulti},
      .group = "server",
      .since = "1.0.0",
-     .complexity = "O(N) in the size of the node's data; the engine may need next to nothing",
-     .summary = "Makes a checkpoint of the node's data, and answers when it is there."},
+     .complexity = "Up to O(N) in the size of the node's data, depending on the storage engine",
+     .summary = "Creates a checkpoint of this node's data and waits for it to complete."},
 };
 
 }  // namespace

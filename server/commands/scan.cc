@@ -25,11 +25,12 @@ namespace {
 constexpr uint64_t kCursorEnd = uint64_t{kSlotCount} << ScanRequest::kHashBits;
 constexpr uint64_t kPassedAsOne = 1000;
 
-/// What of a walk may take no longer than a request: all of it, or only the waiting for nodes that
-/// are slow to answer, as the work may be a lot.
+/// Selects what counts towards the request timeout: the whole scan, or only the time spent waiting
+/// for slow nodes. The latter lets commands such as KEYS scan a large store.
 enum class Patience : uint8_t { kForAll, kForWaiting };
 
-/// Walks pages of the whole store's keys from a cursor on. What becomes of the keys is its heirs'.
+/// Reads the cluster's keys page by page, starting at a cursor. Subclasses decide what to do with
+/// the keys and when to stop.
 class Walk : public Task {
  public:
   Walk(uint64_t cursor, uint32_t count, Patience patience)
@@ -40,7 +41,7 @@ class Walk : public Task {
     go_on(call);
   }
 
-  /// So that it shows nothing of the commands behind it.
+  /// Later commands must wait, so that the scan does not see their writes.
   bool holds_arguments() const final { return true; }
 
   void scan_done(Call& call, ScanPage& page) final {
@@ -77,15 +78,16 @@ class Walk : public Task {
 
  protected:
   uint64_t cursor() const { return cursor_; }
-  /// Keys of other databases count for little, so that a small one is walked in few calls.
+  /// Returns the progress towards COUNT. Keys of other databases count only fractionally, so that
+  /// scanning a small database takes few calls.
   uint64_t seen() const { return seen_ + passed_ / kPassedAsOne; }
-  /// How often the walk came to the end of the store; it goes on at its beginning.
+  /// Returns how many times the scan has reached the end of the store and wrapped around.
   unsigned ends_met() const { return ends_met_; }
-  /// No more should be begun: what was asked for now might not be answered in time.
+  /// Returns whether half the timeout has passed, so that another page might not finish in time.
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
   virtual void take(ScannedKey& key) = 0;
-  /// Whether another page is wanted, once there was one; cursor() is 0 after the last one.
+  /// Called after each page to decide whether to continue. cursor() is 0 after the last page.
   virtual bool wants_more() const = 0;
   virtual void finish(Call& call) = 0;
 
@@ -113,7 +115,7 @@ class Walk : public Task {
     }
   }
 
-  /// What a page may take without being counted as waiting.
+  /// Returns how long a page may take before the excess counts as waiting.
   uint64_t work_ms_max() const { return timeout_ms_ / 4; }
   uint32_t page_timeout_ms() const {
     const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
@@ -128,7 +130,7 @@ class Walk : public Task {
   uint64_t asked_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
   uint64_t seen_ = 0;
-  uint64_t passed_ = 0;  // keys of other databases
+  uint64_t passed_ = 0;  // The number of keys skipped because they are in other databases.
   unsigned ends_met_ = 0;
   bool started_ = false;
   bool waiting_ = false;
@@ -139,7 +141,7 @@ class Walk : public Task {
 struct Filter {
   std::optional<std::string> pattern;
   std::optional<uint8_t> type;
-  bool nothing = false;  // TYPE of something that there is not
+  bool nothing = false;  // Set if TYPE names an unknown type, which matches no key.
 
   bool passes(const ScannedKey& key) const {
     return !nothing && (!type || key.type == *type) && (!pattern || glob_match(*pattern, key.key));
@@ -200,7 +202,7 @@ class Keys final : public Walk {
   std::vector<std::string> keys_;
 };
 
-/// Walks from a random place, round the end, until it meets a key.
+/// Scans from a random cursor, wrapping around if necessary, until it finds a key.
 class RandomKey final : public Walk {
  public:
   explicit RandomKey(uint64_t random)
@@ -211,7 +213,7 @@ class RandomKey final : public Walk {
 
   void take(ScannedKey& key) override { keys_.push_back(std::move(key.key)); }
   bool wants_more() const override {
-    // The part before the random place is walked after the first end.
+    // The keys before the starting cursor are scanned after the first wrap-around.
     return keys_.empty() && ends_met() < 2;
   }
   void finish(Call& call) override {
@@ -311,7 +313,7 @@ constexpr CommandSpec kScanCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers a key chosen at random.",
+     .summary = "Returns a key chosen at random.",
      .tips = "request_policy:all_shards nondeterministic_output"},
     {.name = "scan",
      .id = CommandId::kScan,
@@ -323,8 +325,8 @@ constexpr CommandSpec kScanCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .group = "generic",
      .since = "2.8.0",
-     .complexity = "O(1) a call, O(N) in the number of keys for a whole pass",
-     .summary = "Walks all keys, some at a time.",
+     .complexity = "O(1) for each call, O(N) in the number of keys for a full iteration",
+     .summary = "Iterates over the keys of the selected database across the whole cluster.",
      .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]",
      .tips = "nondeterministic_output request_policy:special"},
 };

@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-/// "(1.5", "-inf". False where it is no number.
+/// Parses a score bound such as "(1.5" or "-inf". Returns false if it is not a number.
 bool read_score_bound(std::string_view text, double* score, bool* is_open) {
   *is_open = !text.empty() && text.front() == '(';
   const auto number = parse_double(text.substr(*is_open ? 1 : 0));
@@ -145,7 +145,7 @@ std::optional<RangeOptions> range_options(Call& call, size_t key_index) {
   size_t low = key_index + 1;
   size_t high = key_index + 2;
   if (range.is_reversed && range.by != SortedRange::By::kRank) {
-    std::swap(low, high);  // the higher one comes first
+    std::swap(low, high);  // A reversed range gives the upper bound first.
   }
   return read_bounds(call, low, high, &range) ? std::optional(options) : std::nullopt;
 }

@@ -7,30 +7,31 @@
 #include "replication/types/sorted_set.h"
 #include "server/session/call.h"
 
-// What the commands on sorted sets share: ranges as arguments, members with scores as replies.
+// Range parsing and reply formatting that the sorted set commands share.
 
 namespace kindred {
 
 enum class Scores : uint8_t {
   kNone,
-  kFlat,     // behind each member
-  kInPairs,  // the same, but in RESP3 each member and its score are a list of their own
+  kFlat,  // Each score follows its member in a flat array.
+  kInPairs,  // Like kFlat, but RESP3 puts each member and its score in a nested array.
 };
 
-/// `items`: member, score, ... as a request answers them.
+/// Writes an array of members. `items` alternates between members and encoded scores.
 void write_members(const std::vector<std::string_view>& items, Scores scores, ReplyWriter& reply);
 
-/// By what a command with such a name counts.
+/// Returns whether the command selects by rank, by score or lexicographically.
 [[nodiscard]] SortedRange::By range_by(CommandId id);
 
-/// The lower and the upper bound at those arguments. False where the error is written.
+/// Parses the range bounds in arguments `low` and `high`. On failure, writes an error reply and
+/// returns false.
 [[nodiscard]] bool read_bounds(Call& call, size_t low, size_t high, SortedRange* range);
 
 struct RangeOptions {
   SortedRange range;
   bool with_scores = false;
 };
-/// The arguments of ZRANGE and its relatives whose key is at `key_index`.
+/// Parses the arguments that follow the key at `key_index` in ZRANGE and its variants.
 [[nodiscard]] std::optional<RangeOptions> range_options(Call& call, size_t key_index);
 
 }  // namespace kindred

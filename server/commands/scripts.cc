@@ -15,11 +15,11 @@ namespace kindred {
 
 namespace {
 
-/// Answers SCRIPT LOAD or FLUSH once the other nodes in reach have heard of it: a client's next
-/// connection may be to any of them.
+/// Delays the reply to SCRIPT LOAD or SCRIPT FLUSH until all reachable nodes have received the
+/// change, because the client may connect to any of them next.
 class AwaitOtherNodes final : public Task {
  public:
-  /// Null: of a flush.
+  /// `loaded` is null for SCRIPT FLUSH.
   explicit AwaitOtherNodes(ScriptStore::Known loaded) : loaded_(std::move(loaded)) {}
 
   void start(Call& call) override {
@@ -44,7 +44,7 @@ class AwaitOtherNodes final : public Task {
     });
   }
 
-  /// A large one travels in parts, and questions pass between them.
+  /// A large script is sent in chunks, so a query can overtake it and has to be repeated.
   bool may_be_on_its_way(Call& call) const {
     return loaded_->body.size() > kLargeValueBytes / 2 && call.service().mono_ms() < until_ms_ &&
            call.hub().scripts().store().keeps(loaded_->sha);
@@ -107,7 +107,7 @@ void run_script_debug(Call& call) {
   if (is_word(call.arg(2), "no")) {
     call.reply().ok();
   } else if (is_word(call.arg(2), "yes") || is_word(call.arg(2), "sync")) {
-    call.error("ERR there is no debugger of scripts");
+    call.error("ERR script debugging is not supported");
   } else {
     call.error("ERR Use SCRIPT DEBUG YES/SYNC/NO");
   }
@@ -124,7 +124,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "3.2.0",
         .complexity = "O(1)",
-        .summary = "There is no debugger: NO alone is taken.",
+        .summary = "Accepts only NO, because Kindred has no script debugger.",
         .syntax = "<YES | SYNC | NO>",
     },
     {
@@ -137,7 +137,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Answers for each SHA-1 whether the node knows its script.",
+        .summary = "Checks whether scripts are in this node's script cache.",
         .syntax = "sha1 [sha1 ...]",
         .tips = "request_policy:all_shards response_policy:agg_logical_and",
     },
@@ -151,7 +151,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Forgets all scripts.",
+        .summary = "Removes all scripts from the script cache of every node.",
         .syntax = "[ASYNC | SYNC]",
         .tips = "request_policy:all_nodes response_policy:all_succeeded",
     },
@@ -177,7 +177,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Ends the busy scripts of the cluster, unless their writes are already visible.",
+        .summary = "Stops busy scripts on any node, unless their writes are already visible.",
         .tips = "request_policy:all_shards response_policy:one_succeeded",
     },
     {
@@ -190,7 +190,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
         .group = "scripting",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Keeps a script, and answers its SHA-1.",
+        .summary = "Loads a script on every node and returns its SHA-1 digest.",
         .syntax = "script",
         .tips = "request_policy:all_nodes response_policy:all_succeeded",
     },
@@ -233,7 +233,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "Depends on the script",
-     .summary = "Runs a Lua script that may not write.",
+     .summary = "Runs a read-only Lua script.",
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "evalsha",
      .id = CommandId::kEvalsha,
@@ -252,7 +252,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .group = "scripting",
      .since = "2.6.0",
      .complexity = "Depends on the script",
-     .summary = "Runs a script that the node knows, by its SHA-1.",
+     .summary = "Runs a cached Lua script by its SHA-1 digest.",
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "evalsha_ro",
      .id = CommandId::kEvalshaRo,
@@ -271,7 +271,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .group = "scripting",
      .since = "7.0.0",
      .complexity = "Depends on the script",
-     .summary = "Runs a script that the node knows, which may not write.",
+     .summary = "Runs a cached read-only Lua script by its SHA-1 digest.",
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "script",
      .id = CommandId::kScript,
@@ -279,7 +279,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .group = "scripting",
      .since = "2.6.0",
      .complexity = "Depends on the subcommand",
-     .summary = "A container for the commands on scripts.",
+     .summary = "Manages Lua scripts.",
      .subcommands = kScriptSubcommands},
 };
 

@@ -44,7 +44,7 @@ void run_role(Call& call) {
 }
 
 void run_time(Call& call) {
-  // Redis tells microseconds; the cluster's clock has milliseconds.
+  // Redis reports microseconds, but the cluster clock has only millisecond precision.
   const uint64_t now_ms = call.now_ms();
   ReplyWriter& reply = call.reply();
   reply.array(2);
@@ -72,7 +72,7 @@ void run_shutdown(Call& call) {
     call.error(error_text::kSyntax);
     return;
   }
-  if (abort) {  // a stop that has begun takes no more commands
+  if (abort) {  // A shutdown cannot be aborted once it has started.
     call.error("ERR No shutdown in progress.");
     return;
   }
@@ -102,7 +102,7 @@ constexpr CommandSpec kModuleSubcommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Answers an empty list: there are no modules."},
+     .summary = "Returns an empty array, because Redis modules are not supported."},
 };
 
 constexpr CommandSpec kServerCommands[] = {
@@ -116,7 +116,7 @@ constexpr CommandSpec kServerCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Reports on the node, all of it or by section.",
+     .summary = "Returns information and statistics about this node.",
      .syntax = "[section ...]",
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
     {.name = "module",
@@ -125,7 +125,7 @@ constexpr CommandSpec kServerCommands[] = {
      .group = "server",
      .since = "4.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells programs that look for Redis's modules that there are none.",
+     .summary = "Reports that no Redis modules are loaded.",
      .subcommands = kModuleSubcommands},
     {.name = "role",
      .id = CommandId::kRole,
@@ -137,7 +137,7 @@ constexpr CommandSpec kServerCommands[] = {
      .group = "server",
      .since = "2.8.12",
      .complexity = "O(1)",
-     .summary = "Answers `master`: every node coordinates."},
+     .summary = "Always returns `master`, because every node accepts writes."},
     {.name = "shutdown",
      .id = CommandId::kShutdown,
      .run = run_shutdown,
@@ -148,7 +148,7 @@ constexpr CommandSpec kServerCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Finishes what is in flight, flushes and ends the node.",
+     .summary = "Finishes the requests in flight, flushes data to disk and stops the node.",
      .syntax = "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]"},
     {.name = "time",
      .id = CommandId::kTime,
@@ -158,7 +158,7 @@ constexpr CommandSpec kServerCommands[] = {
      .group = "server",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Answers the unix time in seconds, and the microseconds of the current one.",
+     .summary = "Returns the cluster's Unix time as seconds and microseconds.",
      .tips = "nondeterministic_output"},
 };
 

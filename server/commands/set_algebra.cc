@@ -12,16 +12,16 @@
 #include "server/commands/options.h"
 #include "server/commands/stages.h"
 
-// Commands on several sets.
+// Implements set union, intersection and difference.
 
 namespace kindred {
 
 namespace {
 
 using What = ElementRequest::What;
-using Members = std::vector<std::string>;  // sorted, each once
+using Members = std::vector<std::string>;  // Sorted and without duplicates.
 
-/// What the sets before and the next one come to.
+/// Combines the result so far with the next set.
 Members combine(CommandId id, const Members& before, const Members& next) {
   Members result;
   const auto into = std::back_inserter(result);
@@ -45,8 +45,8 @@ bool stores(CommandId id) {
          id == CommandId::kSdiffstore;
 }
 
-/// Reads the sets at `count` arguments from `first` on, a few at a time, and tells or stores what
-/// they come to. However many there are, only the result and those few take memory.
+/// Combines the `count` sets starting at argument `first`, and returns or stores the result. It
+/// reads only a few sets at a time to limit memory use.
 class CombineSets final : public Stages {
  public:
   CombineSets(size_t first, size_t count, size_t limit)
@@ -127,7 +127,7 @@ class CombineSets final : public Stages {
   size_t next_;
   size_t end_;
   size_t limit_;
-  std::string bytes_;  // of the request under way
+  std::string bytes_;  // The storage for the encoded request in flight.
   Members result_;
   bool has_any_ = false;
 };
@@ -179,7 +179,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Answers the members of the first set that no other has.",
+     .summary = "Returns the difference between the first set and the others.",
      .syntax = "key [key ...]",
      .tips = "nondeterministic_output_order"},
     {.name = "sdiffstore",
@@ -198,7 +198,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Stores the members of the first set that no other has.",
+     .summary = "Stores the difference between the first set and the others.",
      .syntax = "destination key [key ...]"},
     {.name = "sinter",
      .id = CommandId::kSinter,
@@ -212,7 +212,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Answers the members that all sets have.",
+     .summary = "Returns the intersection of sets.",
      .syntax = "key [key ...]",
      .tips = "nondeterministic_output_order"},
     {.name = "sintercard",
@@ -231,7 +231,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "7.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Answers how many members all sets have.",
+     .summary = "Returns the number of members in the intersection of sets.",
      .syntax = "numkeys key [key ...] [LIMIT limit]"},
     {.name = "sinterstore",
      .id = CommandId::kSinterstore,
@@ -249,7 +249,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Stores the members that all sets have.",
+     .summary = "Stores the intersection of sets.",
      .syntax = "destination key [key ...]"},
     {.name = "sunion",
      .id = CommandId::kSunion,
@@ -263,7 +263,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Answers the members of all sets.",
+     .summary = "Returns the union of sets.",
      .syntax = "key [key ...]",
      .tips = "nondeterministic_output_order"},
     {.name = "sunionstore",
@@ -282,7 +282,7 @@ constexpr CommandSpec kSetAlgebraCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of members of all sets",
-     .summary = "Stores the members of all sets.",
+     .summary = "Stores the union of sets.",
      .syntax = "destination key [key ...]"},
 };
 

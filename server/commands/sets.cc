@@ -56,7 +56,7 @@ void run_smismember(Call& call) {
   submit_request(call, set_request(call, What::kFind), tell_each_whether);
 }
 
-/// SPOP, SRANDMEMBER: one member, or `count` in a list of their own.
+/// Handles SPOP and SRANDMEMBER. The reply is one member, or an array if a count is given.
 void run_pick(Call& call) {
   const bool takes = call.spec().id == CommandId::kSpop;
   if (call.arg_count() > 3) {
@@ -120,7 +120,8 @@ class MoveMember final : public Stages {
     ask_all(call, looks, [this](Call& answered, std::vector<Outcome>& outcomes) {
       const Outcome& source = outcomes.front();
       if (source.code == OutcomeCode::kOk && source.state.siblings.empty()) {
-        answered.reply().integer(0);  // Redis does not look at the other one then
+        // Redis does not check the destination's type if the source is missing.
+        answered.reply().integer(0);
         return;
       }
       if (any_failed(answered, outcomes, false)) {
@@ -155,7 +156,7 @@ class MoveMember final : public Stages {
             });
   }
 
-  std::string bytes_[2];  // of the requests under way
+  std::string bytes_[2];  // The storage for the encoded requests in flight.
 };
 
 void run_smove(Call& call) {
@@ -174,7 +175,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Adds members to a set and answers how many are new.",
+     .summary = "Adds members to a set and returns how many are new.",
      .syntax = "key member [member ...]"},
     {.name = "scard",
      .id = CommandId::kScard,
@@ -187,7 +188,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers how many members a set has.",
+     .summary = "Returns how many members a set has.",
      .syntax = "key"},
     {.name = "sismember",
      .id = CommandId::kSismember,
@@ -200,7 +201,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers whether a set has a member.",
+     .summary = "Returns whether a set has a member.",
      .syntax = "key member"},
     {.name = "smembers",
      .id = CommandId::kSmembers,
@@ -213,7 +214,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers all members of a set.",
+     .summary = "Returns all members of a set.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "smismember",
@@ -227,7 +228,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers of each member whether a set has it.",
+     .summary = "Checks whether each of several members is in a set.",
      .syntax = "key member [member ...]"},
     {.name = "smove",
      .id = CommandId::kSmove,
@@ -261,7 +262,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Takes members chosen at random out of a set.",
+     .summary = "Removes and returns random members of a set.",
      .syntax = "key [count]",
      .tips = "nondeterministic_output"},
     {.name = "srandmember",
@@ -275,7 +276,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers members chosen at random.",
+     .summary = "Returns members chosen at random.",
      .syntax = "key [count]",
      .tips = "nondeterministic_output"},
     {.name = "srem",
@@ -289,7 +290,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "1.0.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Removes members of a set and answers how many there were.",
+     .summary = "Removes members from a set and returns the number removed.",
      .syntax = "key member [member ...]"},
     {.name = "sscan",
      .id = CommandId::kSscan,
@@ -302,7 +303,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .group = "set",
      .since = "2.8.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Walks the members of a set, some at a time.",
+     .summary = "Iterates over the members of a set.",
      .syntax = "key cursor [MATCH pattern] [COUNT count]",
      .tips = "nondeterministic_output"},
 };

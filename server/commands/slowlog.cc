@@ -9,13 +9,13 @@
 #include "server/commands/handlers.h"
 #include "server/commands/options.h"
 
-// SLOWLOG: the slow commands of all workers as one log.
+// Implements SLOWLOG, which merges the logs of all workers.
 
 namespace kindred {
 
 namespace {
 
-/// Gathers what the workers hold; each adds on its own thread.
+/// The collected entries. Each worker appends to them from its own thread.
 struct Gathered {
   std::mutex mutex;
   std::vector<SlowCommand> commands;
@@ -40,7 +40,7 @@ class GetSlow final : public Task {
     std::vector<SlowCommand>& commands = gathered_->commands;
     std::sort(commands.begin(), commands.end(),
               [](const SlowCommand& a, const SlowCommand& b) { return a.id > b.id; });
-    // The workers' logs are as long as the whole may be, each.
+    // Each worker keeps up to slowlog-max-len entries, so the merged log has to be truncated.
     commands.resize(std::min({commands.size(), count_, call.hub().settings().slow_log_length_max}));
     ReplyWriter& reply = call.reply();
     reply.array(commands.size());
@@ -107,7 +107,7 @@ void run_slowlog_get(Call& call) {
       call.error("ERR count should be greater than or equal to -1");
       return;
     }
-    count = static_cast<size_t>(*given);  // -1: all
+    count = static_cast<size_t>(*given);  // -1 wraps around to select all entries.
   }
   call.start(std::make_unique<GetSlow>(count));
 }
@@ -130,7 +130,7 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
      .group = "server",
      .since = "2.2.12",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers the latest slow commands of this node, the newest first.",
+     .summary = "Returns the latest slow commands of this node, the newest first.",
      .syntax = "[count]",
      .tips = "request_policy:all_nodes nondeterministic_output"},
     {.name = "slowlog|help",
@@ -151,7 +151,7 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
      .group = "server",
      .since = "2.2.12",
      .complexity = "O(1)",
-     .summary = "Answers how many slow commands are kept.",
+     .summary = "Returns the number of entries in the slow log.",
      .tips = "request_policy:all_nodes response_policy:agg_sum nondeterministic_output"},
     {.name = "slowlog|reset",
      .id = CommandId::kSlowlogReset,
@@ -162,7 +162,7 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
      .group = "server",
      .since = "2.2.12",
      .complexity = "O(N) in the number of entries",
-     .summary = "Forgets the slow commands.",
+     .summary = "Clears the slow log.",
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
 };
 
@@ -173,7 +173,7 @@ constexpr CommandSpec kSlowlogCommands[] = {
      .group = "server",
      .since = "2.2.12",
      .complexity = "Depends on the subcommand",
-     .summary = "Shows the commands that took longest to answer.",
+     .summary = "Inspects the log of slow commands.",
      .subcommands = kSlowlogSubcommands},
 };
 

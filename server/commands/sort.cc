@@ -20,7 +20,7 @@ namespace kindred {
 
 namespace {
 
-/// A weight as Redis reads it: by strtod, so an empty text is 0.
+/// Parses a sort weight with strtod(), as Redis does, so an empty string is 0.
 std::optional<double> sort_weight_of(const std::string& text) {
   char* end = nullptr;
   errno = 0;
@@ -33,12 +33,12 @@ struct SortOptions {
   bool is_descending = false;
   bool is_alpha = false;
   int64_t offset = 0;
-  int64_t count = -1;   // negative: all
-  std::string_view by;  // empty: the elements themselves
+  int64_t count = -1;  // A negative count means no limit.
+  std::string_view by;  // The BY pattern, or empty to sort by the elements themselves.
   std::vector<std::string_view> get;
-  size_t store_at = 0;  // argument: the key that gets the result as a list; 0: it is told
+  size_t store_at = 0;  // The argument index of the STORE key, or 0 to return the result.
 
-  /// Redis: a pattern without a place for the element names no key to sort by.
+  /// As in Redis, a BY pattern without '*' disables sorting.
   bool is_sorted() const { return by.empty() || by.find('*') != std::string_view::npos; }
 };
 
@@ -84,10 +84,10 @@ std::optional<SortOptions> sort_options(Call& call) {
   return options;
 }
 
-/// What a pattern of BY or GET means for an element.
+/// The key and field that a BY or GET pattern expands to for one element.
 struct Lookup {
   std::string key;
-  std::string field;  // of a hash; empty: the key is a string
+  std::string field;  // The hash field, or empty to read a string key.
 };
 
 std::optional<Lookup> lookup_of(std::string_view pattern, std::string_view element) {
@@ -105,7 +105,7 @@ std::optional<Lookup> lookup_of(std::string_view pattern, std::string_view eleme
   return lookup;
 }
 
-/// SORT, SORT_RO of a list, set or sorted set.
+/// Implements SORT and SORT_RO for lists, sets and sorted sets.
 class Sort final : public Stages {
  public:
   explicit Sort(SortOptions options) : options_(std::move(options)) {}
@@ -113,11 +113,11 @@ class Sort final : public Stages {
  private:
   struct Item {
     std::string element;
-    std::optional<std::string> weight;  // what BY found
+    std::optional<std::string> weight;  // The value found through the BY pattern.
     double number = 0;
-    std::vector<std::optional<std::string>> found;  // what each GET found
+    std::vector<std::optional<std::string>> found;  // The value found through each GET pattern.
   };
-  /// Where an answer goes, and what it is asked for.
+  /// A pending lookup and the destination of its result.
   struct Wanted {
     Lookup lookup;
     std::optional<std::string>* place = nullptr;
@@ -146,7 +146,7 @@ class Sort final : public Stages {
       is_of_scores_ = is_sorted_set;
       if (is_set && (options_.store_at != 0 || answered.session().is_of_lua()) &&
           !options_.is_sorted()) {
-        options_.by = {};  // a set has no order that could be kept
+        options_.by = {};  // Sets are unordered, so sort them to get a deterministic result.
         options_.is_alpha = true;
       }
       weigh(answered);
@@ -266,7 +266,7 @@ class Sort final : public Stages {
     }
   }
 
-  /// Asks for all that is wanted, as many at once as may be.
+  /// Performs the pending lookups in batches of up to kPartsMax, and then calls `then`.
   void look_up(Call& call, std::function<void(Call&)> then) {
     const size_t count = std::min<size_t>(wanted_.size(), kPartsMax);
     if (count == 0) {
@@ -305,7 +305,7 @@ class Sort final : public Stages {
   static void take(Call& call, Outcome& outcome, const Wanted& wanted) {
     Value value;
     if (outcome.code == OutcomeCode::kWrongType) {
-      return;  // as if it were not there
+      return;  // A key of the wrong type is treated as missing.
     }
     if (!wanted.lookup.field.empty()) {
       if (const auto found = ItemReader(outcome.value.bytes()).next(); found) {
@@ -318,9 +318,10 @@ class Sort final : public Stages {
 
   SortOptions options_;
   std::vector<Item> items_;
-  bool is_of_scores_ = false;  // a sorted set: unsorted, its members come by score
+  // Whether the input is a sorted set, whose members are in score order by default.
+  bool is_of_scores_ = false;
   std::vector<Wanted> wanted_;
-  std::vector<std::string> bytes_;  // of the requests under way
+  std::vector<std::string> bytes_;  // The storage for the encoded requests in flight.
 };
 
 void run_sort(Call& call) {
@@ -348,8 +349,9 @@ constexpr CommandSpec kSortCommands[] = {
      .group = "generic",
      .since = "1.0.0",
      .complexity =
-         "O(N log N) in the number of elements, and a request for each key that a pattern names",
-     .summary = "Answers the elements of a list or set in order.",
+         "O(N log N) in the number of elements, plus one read per key that a pattern "
+         "refers to",
+     .summary = "Sorts the elements of a list, set or sorted set, and returns or stores them.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA] [STORE destination]"},
     {.name = "sort_ro",
@@ -365,8 +367,9 @@ constexpr CommandSpec kSortCommands[] = {
      .group = "generic",
      .since = "7.0.0",
      .complexity =
-         "O(N log N) in the number of elements, and a request for each key that a pattern names",
-     .summary = "Answers the elements of a list or set in order.",
+         "O(N log N) in the number of elements, plus one read per key that a pattern "
+         "refers to",
+     .summary = "Returns the sorted elements of a list, set or sorted set.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA]"},
 };

@@ -21,7 +21,7 @@
 #include "server/commands/stages.h"
 #include "server/commands/store_members.h"
 
-// Commands on several sorted sets.
+// Implements sorted set union, intersection and difference, and ZRANGESTORE.
 
 namespace kindred {
 
@@ -29,10 +29,10 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// What ZUNION, ZINTER, ZDIFF and their relatives are told.
+/// The parsed arguments of ZUNION, ZINTER, ZDIFF and their variants.
 struct CombineOptions {
   enum class Aggregate : uint8_t { kSum, kMin, kMax };
-  size_t first = 0;  // key
+  size_t first = 0;  // The argument index of the first key.
   size_t count = 0;
   std::vector<double> weights;
   Aggregate aggregate = Aggregate::kSum;
@@ -48,7 +48,7 @@ bool is_difference(CommandId id) {
   return id == CommandId::kZdiff || id == CommandId::kZdiffstore;
 }
 
-/// Reads the words behind the keys. False where the error is written.
+/// Parses the options that follow the keys. On failure, writes an error reply and returns false.
 bool read_words(Call& call, size_t index, CombineOptions* options) {
   const CommandId id = call.spec().id;
   const bool stores = call.spec().has(CommandFlag::kWrite);
@@ -114,9 +114,9 @@ std::optional<CombineOptions> combine_options(Call& call) {
                                                                    : std::nullopt;
 }
 
-/// Reads the keys, a few at a time, and tells or stores what they come to. Sets count as sorted
-/// ones whose scores are 1. Smaller keys are taken first, as in Redis: the last digit of a sum
-/// depends on it.
+/// Combines the keys a few at a time, and returns or stores the result. Members of plain sets have
+/// a score of 1. Smaller keys are combined first, as in Redis, because the order affects
+/// floating-point rounding.
 class CombineSorted final : public StoreMembers {
  public:
   explicit CombineSorted(CombineOptions options) : options_(std::move(options)) {}
@@ -125,7 +125,8 @@ class CombineSorted final : public StoreMembers {
   using Members = std::map<std::string, double>;
   static constexpr size_t kAtOnce = 8;
   static constexpr size_t kLargeSize = 256;
-  /// Asking by name pays where a key has so many times as many members as are asked for.
+  /// If a key is this many times larger than the result so far, looking up individual members is
+  /// cheaper than reading the whole key.
   static constexpr size_t kByNameRatio = 4;
 
   void begin(Call& call) override {
@@ -133,7 +134,7 @@ class CombineSorted final : public StoreMembers {
     order_.resize(options_.count);
     std::iota(order_.begin(), order_.end(), 0);
     question_ = encode_question({.what = StringQuestion::What::kContents});
-    // A missing key that is asked twice would make two events.
+    // Reading a missing key twice would emit two keymiss events.
     const bool tells_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
     const bool may_skip =
         !tells_misses && !is_union_ && options_.count > 1 && options_.count <= kAtOnce;
@@ -146,8 +147,9 @@ class CombineSorted final : public StoreMembers {
                              request, bytes);
   }
 
-  /// A few friends in a leaderboard of a million: the small key is read first, and the large one is
-  /// only asked for its members. What is no sorted set counts as small, and tells its error later.
+  /// Fetches the size of each key, so that a small key can be read first and its members looked up
+  /// in a large one. A key that is not a sorted set counts as small, and any error is reported
+  /// later.
   void measure(Call& call) {
     std::array<std::string, kAtOnce> bytes;
     std::vector<Operation> counts;
@@ -169,7 +171,7 @@ class CombineSorted final : public StoreMembers {
     });
   }
 
-  /// The number of the key that is read in this place.
+  /// Returns the number of the key at this position in the read order.
   size_t key_at(size_t place) const { return order_[place]; }
   bool is_asked_by_name(size_t place) const {
     return !sizes_.empty() && place > 0 && sizes_[key_at(place)] > members_.size() * kByNameRatio;
@@ -223,7 +225,7 @@ class CombineSorted final : public StoreMembers {
     });
   }
 
-  /// Of the keys that are taken next, which were read together and in the order of the command.
+  /// Sorts the next batch of keys by size. `reads` holds their outcomes in command order.
   void put_smallest_first(std::span<const Outcome> reads) {
     std::vector<size_t> sizes;
     for (const Outcome& read : reads) {
@@ -234,7 +236,8 @@ class CombineSorted final : public StoreMembers {
                              [&](size_t key) { return sizes[key - taken_]; });
   }
 
-  /// Infinity times 0 is 0; in an intersection only of the first key, as in Redis.
+  /// Applies the key's weight. As in Redis, infinity times 0 gives 0, but in an intersection only
+  /// for the first key.
   double weighted(double score) const {
     const double weight = options_.weights.empty() ? 1 : options_.weights[key_at(taken_)];
     return std::isnan(score * weight) && (taken_ == 0 || is_union_) ? 0 : score * weight;
@@ -249,7 +252,7 @@ class CombineSorted final : public StoreMembers {
       case CombineOptions::Aggregate::kSum:
         break;
     }
-    return std::isnan(a + b) ? 0 : a + b;  // one is infinite, the other its opposite
+    return std::isnan(a + b) ? 0 : a + b;  // As in Redis, +inf plus -inf is 0.
   }
 
   Members members_found(const Outcome& outcome) const {
@@ -314,7 +317,8 @@ class CombineSorted final : public StoreMembers {
     scores.reserve(sorted.size());
     for (const auto& [score, name] : sorted) {
       scores.push_back(score_bytes(score));
-      if (score == 0 && !call.spec().has(CommandFlag::kWrite)) {  // -0 is told, but never stored
+      // A negative zero is preserved in replies, but never stored.
+      if (score == 0 && !call.spec().has(CommandFlag::kWrite)) {
         std::memcpy(scores.back().data(), &score, sizeof score);
       }
     }
@@ -332,8 +336,8 @@ class CombineSorted final : public StoreMembers {
 
   CombineOptions options_;
   std::string question_;
-  std::vector<size_t> sizes_;  // by key; empty where all are read whole
-  std::vector<size_t> order_;  // in which the keys are taken
+  std::vector<size_t> sizes_;  // The size of each key, or empty if all keys are read in full.
+  std::vector<size_t> order_;  // The order in which the keys are combined.
   bool is_union_ = false;
   size_t taken_ = 0;
   Members members_;
@@ -345,7 +349,7 @@ void run_combine(Call& call) {
   }
 }
 
-/// ZRANGESTORE.
+/// Implements ZRANGESTORE.
 class StoreRange final : public StoreMembers {
  public:
   explicit StoreRange(const SortedRange& range) : range_(encode_range(range)) {}
@@ -392,7 +396,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Answers the members of the first key that no other has.",
+     .summary = "Returns the difference between the first sorted set and the others.",
      .syntax = "numkeys key [key ...] [WITHSCORES]"},
     {.name = "zdiffstore",
      .id = CommandId::kZdiffstore,
@@ -411,7 +415,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Stores the members of the first key that no other has.",
+     .summary = "Stores the difference between the first sorted set and the others.",
      .syntax = "destination numkeys key [key ...]"},
     {.name = "zinter",
      .id = CommandId::kZinter,
@@ -429,7 +433,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Answers the members that all keys have.",
+     .summary = "Returns the intersection of sorted sets.",
      .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] "
                "[WITHSCORES]"},
     {.name = "zintercard",
@@ -448,7 +452,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "7.0.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Answers how many members all keys have.",
+     .summary = "Returns the number of members in the intersection of sorted sets.",
      .syntax = "numkeys key [key ...] [LIMIT limit]"},
     {.name = "zinterstore",
      .id = CommandId::kZinterstore,
@@ -467,7 +471,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "2.0.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Stores the members that all keys have.",
+     .summary = "Stores the intersection of sorted sets.",
      .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
                "MIN | MAX>]"},
     {.name = "zrangestore",
@@ -504,7 +508,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Answers the members of all keys.",
+     .summary = "Returns the union of sorted sets.",
      .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] "
                "[WITHSCORES]"},
     {.name = "zunionstore",
@@ -524,7 +528,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .group = "sorted-set",
      .since = "2.0.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Stores the members of all keys.",
+     .summary = "Stores the union of sorted sets.",
      .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
                "MIN | MAX>]"},
 

@@ -12,7 +12,7 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// ZMPOP, and those that wait: BZMPOP, BZPOPMIN, BZPOPMAX.
+/// Implements ZMPOP, BZMPOP, BZPOPMIN and BZPOPMAX.
 class PopMembers final : public PopFirst {
  public:
   explicit PopMembers(const PopOptions& options) : PopFirst(options) {
@@ -31,7 +31,7 @@ class PopMembers final : public PopFirst {
     return request;
   }
 
-  /// Who added one of them meanwhile knows a newer score.
+  /// Restores only members that are still absent, so that a newer score is not overwritten.
   ElementRequest request_back(const Items& items) const override {
     ElementRequest request;
     request.type = kTypeSortedSet;
@@ -80,7 +80,7 @@ void run_bzmpop(Call& call) {
   }
 }
 
-/// BZPOPMIN, BZPOPMAX.
+/// Handles BZPOPMIN and BZPOPMAX.
 void run_bzpop(Call& call) {
   PopOptions options;
   options.first_key = 1;
@@ -106,7 +106,7 @@ constexpr CommandSpec kSortedPopsCommands[] = {
      .group = "sorted-set",
      .since = "7.0.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Takes members of the first key that has some, and waits until one has.",
+     .summary = "Pops members from the first non-empty sorted set. Blocks while all are empty.",
      .syntax = "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]"},
     {.name = "bzpopmax",
      .id = CommandId::kBzpopmax,
@@ -124,7 +124,7 @@ constexpr CommandSpec kSortedPopsCommands[] = {
      .group = "sorted-set",
      .since = "5.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Takes the member with the highest score, and waits until there is one.",
+     .summary = "Pops the member with the highest score. Blocks until a member is available.",
      .syntax = "key [key ...] timeout"},
     {.name = "bzpopmin",
      .id = CommandId::kBzpopmin,
@@ -142,7 +142,7 @@ constexpr CommandSpec kSortedPopsCommands[] = {
      .group = "sorted-set",
      .since = "5.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Takes the member with the lowest score, and waits until there is one.",
+     .summary = "Pops the member with the lowest score. Blocks until a member is available.",
      .syntax = "key [key ...] timeout"},
     {.name = "zmpop",
      .id = CommandId::kZmpop,
@@ -160,7 +160,7 @@ constexpr CommandSpec kSortedPopsCommands[] = {
      .group = "sorted-set",
      .since = "7.0.0",
      .complexity = "O(N log N) in the number of members of all keys",
-     .summary = "Takes members of the first key that has some.",
+     .summary = "Pops members from the first non-empty sorted set.",
      .syntax = "numkeys key [key ...] <MIN | MAX> [COUNT count]"},
 };
 

@@ -23,7 +23,7 @@ ElementRequest sorted_request(Call& call, What what, size_t first = 2) {
 
 // --- renderers ---
 
-/// One score, or null.
+/// Replies with one score, or null.
 void tell_score(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kNanOrInfinity) {
     call.error("ERR resulting score is not a number (NaN)");
@@ -32,7 +32,8 @@ void tell_score(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return;
   }
-  if (call.spec().has(CommandFlag::kWrite)) {  // ZINCRBY, ZADD INCR: the score alone
+  // ZINCRBY and ZADD INCR return a bare score rather than a list of items.
+  if (call.spec().has(CommandFlag::kWrite)) {
     return outcome.has_value ? call.reply().number(score_of(outcome.value.bytes()))
                              : call.reply().null();
   }
@@ -65,7 +66,7 @@ void tell_members_with_scores(Call& call, Outcome& outcome) {
   }
 }
 
-/// ZPOPMIN, ZPOPMAX without a count: one pair, not a list of them.
+/// Replies to ZPOPMIN or ZPOPMAX without a count, with a flat member and score pair.
 void tell_popped(Call& call, Outcome& outcome) {
   if (has_answer(call, outcome)) {
     write_members(items_of(outcome), Scores::kFlat, call.reply());
@@ -78,11 +79,11 @@ void tell_rank(Call& call, Outcome& outcome) {
   }
 }
 
-// --- arguments ---
+// --- handlers ---
 
 struct AddOptions {
   uint64_t flags = 0;
-  size_t first = 2;  // the first score
+  size_t first = 2;  // The argument index of the first score.
 };
 
 std::optional<AddOptions> add_options(Call& call) {
@@ -122,7 +123,8 @@ std::optional<AddOptions> add_options(Call& call) {
   return std::nullopt;
 }
 
-/// Scores and members from `first` on, as kAddScored takes them. False where the error is written.
+/// Adds the score and member pairs starting at argument `first` to the request. On failure, writes
+/// an error reply and returns false.
 bool scored_arguments(Call& call, size_t first, std::vector<std::string>* scores,
                       ElementRequest* request) {
   for (size_t i = first; i < call.arg_count(); i += 2) {
@@ -192,7 +194,7 @@ void ask_range(Call& call, What what, const SortedRange& range, OutcomeRenderer 
   submit_request(call, request, render);
 }
 
-/// ZRANGE and its older relatives.
+/// Handles ZRANGE and its deprecated variants.
 void run_zrange(Call& call) {
   const auto options = range_options(call, 1);
   if (options) {
@@ -201,7 +203,8 @@ void run_zrange(Call& call) {
   }
 }
 
-/// ZCOUNT, ZLEXCOUNT, ZREMRANGEBYRANK and the like: two bounds, and a number.
+/// Handles the commands that take two bounds and return a count, such as ZCOUNT and
+/// ZREMRANGEBYRANK.
 void run_bounded(Call& call) {
   SortedRange range;
   range.by = range_by(call.spec().id);
@@ -253,7 +256,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Adds members with scores, or gives them other scores.",
+     .summary = "Adds members to a sorted set, or updates their scores.",
      .syntax = "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]"},
     {.name = "zcard",
      .id = CommandId::kZcard,
@@ -266,7 +269,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers how many members a sorted set has.",
+     .summary = "Returns how many members a sorted set has.",
      .syntax = "key"},
     {.name = "zcount",
      .id = CommandId::kZcount,
@@ -279,7 +282,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers how many members have scores within a range.",
+     .summary = "Returns how many members have scores within a range.",
      .syntax = "key min max"},
     {.name = "zincrby",
      .id = CommandId::kZincrby,
@@ -308,7 +311,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.8.9",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers how many members lie within a range of names.",
+     .summary = "Counts the members in a lexicographical range.",
      .syntax = "key min max"},
     {.name = "zmscore",
      .id = CommandId::kZmscore,
@@ -321,7 +324,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the scores of members.",
+     .summary = "Returns the scores of members.",
      .syntax = "key member [member ...]"},
     {.name = "zpopmax",
      .id = CommandId::kZpopmax,
@@ -337,7 +340,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "5.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Takes the members with the highest scores.",
+     .summary = "Removes and returns the members with the highest scores.",
      .syntax = "key [count]"},
     {.name = "zpopmin",
      .id = CommandId::kZpopmin,
@@ -353,7 +356,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "5.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Takes the members with the lowest scores.",
+     .summary = "Removes and returns the members with the lowest scores.",
      .syntax = "key [count]"},
     {.name = "zrandmember",
      .id = CommandId::kZrandmember,
@@ -366,7 +369,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "6.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers members chosen at random.",
+     .summary = "Returns members chosen at random.",
      .syntax = "key [count [WITHSCORES]]",
      .tips = "nondeterministic_output"},
     {.name = "zrange",
@@ -380,7 +383,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members by rank, score or name.",
+     .summary = "Returns a range of members by rank, score or lexicographical order.",
      .syntax = "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"},
     {.name = "zrangebylex",
      .id = CommandId::kZrangebylex,
@@ -393,7 +396,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.8.9",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members within a range of names.",
+     .summary = "Returns the members in a lexicographical range.",
      .syntax = "key min max [LIMIT offset count]",
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with BYLEX"},
@@ -408,7 +411,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.0.5",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members with scores within a range.",
+     .summary = "Returns members with scores within a range.",
      .syntax = "key min max [WITHSCORES] [LIMIT offset count]",
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with BYSCORE"},
@@ -423,7 +426,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers how many members have lower scores.",
+     .summary = "Returns the rank of a member, ordered by ascending score.",
      .syntax = "key member"},
     {.name = "zrem",
      .id = CommandId::kZrem,
@@ -436,7 +439,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Removes members and answers how many there were.",
+     .summary = "Removes members from a sorted set and returns the number removed.",
      .syntax = "key member [member ...]"},
     {.name = "zremrangebylex",
      .id = CommandId::kZremrangebylex,
@@ -449,7 +452,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.8.9",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Removes members within a range of names.",
+     .summary = "Removes the members in a lexicographical range.",
      .syntax = "key min max"},
     {.name = "zremrangebyrank",
      .id = CommandId::kZremrangebyrank,
@@ -488,7 +491,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members by rank, the highest first.",
+     .summary = "Returns members by rank, the highest first.",
      .syntax = "key start stop [WITHSCORES]",
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with REV"},
@@ -503,7 +506,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.8.9",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members within a range of names, the last first.",
+     .summary = "Returns the members in a lexicographical range, in reverse order.",
      .syntax = "key max min [LIMIT offset count]",
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with REV and BYLEX"},
@@ -518,7 +521,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.2.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers members with scores within a range, the highest first.",
+     .summary = "Returns members with scores within a range, the highest first.",
      .syntax = "key max min [WITHSCORES] [LIMIT offset count]",
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with REV and BYSCORE"},
@@ -533,7 +536,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.0.0",
      .complexity = "O(N log N) in the number of members",
-     .summary = "Answers how many members have higher scores.",
+     .summary = "Returns the rank of a member, ordered by descending score.",
      .syntax = "key member"},
     {.name = "zscan",
      .id = CommandId::kZscan,
@@ -546,7 +549,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "2.8.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Walks the members of a sorted set, some at a time.",
+     .summary = "Iterates over the members and scores of a sorted set.",
      .syntax = "key cursor [MATCH pattern] [COUNT count]",
      .tips = "nondeterministic_output"},
     {.name = "zscore",
@@ -560,7 +563,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .group = "sorted-set",
      .since = "1.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Answers the score of a member.",
+     .summary = "Returns the score of a member.",
      .syntax = "key member"},
 
 };

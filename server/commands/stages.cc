@@ -24,7 +24,7 @@ void Stages::ask_all(Call& call, std::span<const Operation> operations, Next nex
   missing_ = operations.size();
   outcomes_.clear();
   outcomes_.resize(operations.size());
-  // Answers may come within the call that asks.
+  // Outcomes may arrive synchronously, before the loop has finished.
   asking_ = true;
   for (size_t i = 0; i < operations.size(); ++i) {
     call.ask(operations[i], static_cast<uint32_t>(i));
@@ -61,7 +61,8 @@ void Stages::number_done(Call& call, uint64_t) {
   go_on(call);
 }
 
-/// Answers may come within the call that asks, thousands of times in turn: so this is a loop.
+/// Runs the next stage. It loops instead of recursing, because thousands of stages may complete
+/// synchronously.
 void Stages::go_on(Call& call) {
   if (is_over_ != nullptr) {
     is_due_ = true;

@@ -10,9 +10,10 @@
 
 namespace kindred {
 
-/// A command whose operations build on the answers of earlier ones. Each stage asks for several
-/// operations side by side and goes on when all are answered. Its connection executes nothing else
-/// meanwhile, so the handler must run where nothing is in flight (Handler::waits_for_all).
+/// The base class of commands whose operations depend on earlier results. Each stage submits
+/// operations in parallel, and the next stage starts when all have completed. The connection
+/// executes nothing else meanwhile. The command should start with nothing in flight (see
+/// CommandSpec::waits_for_all).
 class Stages : public Task {
  public:
   Stages() = default;
@@ -31,26 +32,26 @@ class Stages : public Task {
  protected:
   using Next = std::function<void(Call& call, std::vector<Outcome>& outcomes)>;
 
-  /// The first stage: asks, or writes the reply.
+  /// Runs the first stage, which must either submit operations or write the reply.
   virtual void begin(Call& call) = 0;
 
   std::span<const std::string_view> args() const { return args_; }
   std::string_view arg(size_t index) const { return args_[index]; }
-  /// An operation on the key at that argument.
+  /// Builds an operation on the key named by argument `key_index`.
   Operation operation(Call& call, OpKind kind, size_t key_index) const;
 
-  /// Asks for `operations`, one to kPartsMax of them; `next` gets the outcomes in the same order
-  /// and asks again or writes the reply.
+  /// Submits between 1 and kPartsMax operations. `next` receives their outcomes in the same order,
+  /// and must either start another stage or write the reply.
   void ask_all(Call& call, std::span<const Operation> operations, Next next);
   void ask_one(Call& call, const Operation& operation, Next next) {
     ask_all(call, {&operation, 1}, std::move(next));
   }
-  /// A stage that copies about `bytes`: `next` gets what `make` returned. Where they are many that
-  /// runs on another thread, so it owns all that it uses.
+  /// Calls `make` and passes its result to `next`. If the estimated size `bytes` is large, `make`
+  /// runs on a background thread, so it must own all its data.
   void make_value(Call& call, size_t bytes, std::function<std::string()> make,
                   std::function<void(Call& call, const Value& made)> next);
-  /// Writes the error of the first outcome that is none of kOk and returns true. `some_written`: of
-  /// the whole command it can no longer be said that nothing was applied.
+  /// If any outcome is a failure, writes the first error and returns true. Set `some_written` if
+  /// the command has already written, so that the error does not claim that nothing was applied.
   [[nodiscard]] static bool any_failed(Call& call, std::span<const Outcome> outcomes,
                                        bool some_written);
 
@@ -61,12 +62,13 @@ class Stages : public Task {
   std::vector<Outcome> outcomes_;
   size_t missing_ = 0;
   bool asking_ = false;
-  bool* is_over_ = nullptr;  // of the go_on() that runs: whether this is gone
-  bool is_due_ = false;      // that one has to go on
+  bool* is_over_ = nullptr;  // Points to a flag in the running go_on(), which the destructor sets.
+  bool is_due_ = false;  // Whether the running go_on() must run another stage.
   Next next_;
 };
 
-/// One read of the key at `key_index`, then `tell` writes the reply out of the outcome.
+/// Reads the key at argument `key_index`, and calls the function with the outcome to write the
+/// reply.
 void read_then(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> tell);
 
 }  // namespace kindred

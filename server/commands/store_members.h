@@ -8,14 +8,14 @@
 
 namespace kindred {
 
-/// Commands that make a sorted set out of what they read: ZUNIONSTORE, GEOSEARCHSTORE, ...
+/// The base class of commands that store a sorted set, such as ZUNIONSTORE and GEOSEARCHSTORE.
 class StoreMembers : public Stages {
  protected:
-  /// Writes members, each with its score behind it, to the key at that argument, or takes it away
-  /// where there are none, and replies with their number.
+  /// Replaces the key at argument `key_index` and replies with the number of members. `members`
+  /// alternates between members and scores. If it is empty, the key is deleted.
   void store(Call& call, size_t key_index, const std::vector<std::string_view>& members);
 
-  std::string bytes_;  // of the request under way
+  std::string bytes_;  // The storage for the encoded request in flight.
 };
 
 }  // namespace kindred

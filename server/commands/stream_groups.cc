@@ -14,7 +14,7 @@
 #include "server/commands/options.h"
 #include "server/commands/stream_ids.h"
 
-// Groups of consumers, and what these have pending.
+// Implements the commands for consumer groups and their pending entries.
 
 namespace kindred {
 
@@ -22,7 +22,7 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// A request on the group whose name follows the key at `key_index`.
+/// Builds a request for the consumer group whose name follows the key at `key_index`.
 ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
   ElementRequest request;
   request.type = kTypeStream;
@@ -31,7 +31,7 @@ ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
   return request;
 }
 
-/// The names of key and group that a request was sent with.
+/// The key and group names of a submitted request.
 struct GroupNames {
   std::string_view key;
   std::string_view group;
@@ -39,11 +39,13 @@ struct GroupNames {
 
 GroupNames names_sent(Call& call) {
   ElementRequest request;
-  static_cast<void>(decode_request(call.slot().key, &request));  // made by group_request()
+  // Decoding cannot fail, because group_request() built the request.
+  static_cast<void>(decode_request(call.slot().key, &request));
   return {request.arguments[0], request.arguments[1]};
 }
 
-/// False where the error is written.
+/// Checks that the request succeeded and the group exists. On failure, writes an error reply and
+/// returns false.
 bool has_group(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return false;
@@ -84,7 +86,7 @@ void tell_changed_group(Call& call, Outcome& outcome) {
   }
 }
 
-/// XGROUP CREATE, XGROUP SETID.
+/// Handles XGROUP CREATE and XGROUP SETID.
 void run_xgroup_place(Call& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreate;
   ElementRequest request = group_request(call, creates ? What::kCreateGroup : What::kSetGroupId, 2);
@@ -126,7 +128,7 @@ void run_xgroup_destroy(Call& call) {
   submit_request(call, group_request(call, What::kDestroyGroup, 2), tell_changed_group, 2);
 }
 
-/// XGROUP CREATECONSUMER, XGROUP DELCONSUMER.
+/// Handles XGROUP CREATECONSUMER and XGROUP DELCONSUMER.
 void run_xgroup_consumer(Call& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreateconsumer;
   ElementRequest request =
@@ -145,7 +147,7 @@ void run_xack(Call& call) {
   submit_request(call, request, tell_count_of);
 }
 
-/// A number at `index`; the error is written where it is none.
+/// Parses argument `index` as an integer. On failure, replies with `error` and returns nullopt.
 std::optional<int64_t> number_or_error(Call& call, size_t index, std::string_view error) {
   const auto number = parse_int64(call.arg(index));
   if (!number) {
@@ -173,7 +175,8 @@ void tell_claimed(Call& call, Outcome& outcome) {
   }
 }
 
-/// XCLAIM's options, from `index` on. False where the error is written.
+/// Parses XCLAIM's options, starting at `index`. On failure, writes an error reply and returns
+/// false.
 bool read_claim_options(Call& call, size_t index, StreamClaim* claim) {
   for (; index < call.arg_count(); ++index) {
     const std::string_view word = call.arg(index);
@@ -396,7 +399,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Makes a group of consumers.",
+     .summary = "Creates a consumer group.",
      .syntax = "key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read]"},
     {.name = "xgroup|createconsumer",
      .id = CommandId::kXgroupCreateconsumer,
@@ -409,7 +412,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .group = "stream",
      .since = "6.2.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Adds a consumer to a group; answers 0 where it has one of that name.",
+     .summary = "Creates a consumer in a group. Returns 0 if the consumer already exists.",
      .syntax = "key group consumer"},
     {.name = "xgroup|delconsumer",
      .id = CommandId::kXgroupDelconsumer,
@@ -422,7 +425,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Removes a consumer and answers how many entries it had pending.",
+     .summary = "Removes a consumer and returns how many entries it had pending.",
      .syntax = "key group consumer"},
     {.name = "xgroup|destroy",
      .id = CommandId::kXgroupDestroy,
@@ -435,7 +438,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Removes a group.",
+     .summary = "Deletes a consumer group.",
      .syntax = "key group"},
     {.name = "xgroup|help",
      .id = CommandId::kXgroupHelp,
@@ -458,7 +461,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Sets the id up to which a group counts as served.",
+     .summary = "Sets the last-delivered id of a consumer group.",
      .syntax = "key group <id | $> [ENTRIESREAD entries-read]"},
 };
 
@@ -474,7 +477,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Takes entries off what a group has pending, and answers how many were.",
+     .summary = "Acknowledges pending entries of a group and returns the number acknowledged.",
      .syntax = "key group id [id ...]"},
     {.name = "xautoclaim",
      .id = CommandId::kXautoclaim,
@@ -487,7 +490,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .group = "stream",
      .since = "6.2.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Hands a consumer the next entries that others have left pending for long.",
+     .summary = "Finds idle pending entries and transfers them to a consumer.",
      .syntax = "key group consumer min-idle-time start [COUNT count] [JUSTID]",
      .tips = "nondeterministic_output"},
     {.name = "xclaim",
@@ -501,7 +504,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Hands a consumer entries that another one has left pending.",
+     .summary = "Transfers the given pending entries to a consumer.",
      .syntax = "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME "
                "unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]",
      .tips = "nondeterministic_output"},
@@ -511,7 +514,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Makes, changes and removes groups of consumers.",
+     .summary = "Manages consumer groups.",
      .subcommands = kXgroupSubcommands},
     {.name = "xpending",
      .id = CommandId::kXpending,
@@ -524,7 +527,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers what a group has pending: a summary, or entries.",
+     .summary = "Summarizes or lists the pending entries of a consumer group.",
      .syntax = "key group [[IDLE min-idle-time] start end count [consumer]]",
      .tips = "nondeterministic_output"},
 };

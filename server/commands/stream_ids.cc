@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kIdBytesMax = 127;
 
-/// As Redis reads it: what is no integer in its strict form is left to strtoull.
+/// Parses one half of an id as Redis does, first strictly and then with strtoull().
 std::optional<uint64_t> parse_part(std::string_view text) {
   if (const auto number = parse_int64(text); number) {
     return *number < 0 ? std::nullopt : std::optional(static_cast<uint64_t>(*number));
@@ -25,7 +25,7 @@ std::optional<uint64_t> parse_part(std::string_view text) {
   return errno != 0 || text.empty() || *end != '\0' ? std::nullopt : std::optional(number);
 }
 
-/// What stands before the first NUL, where Redis stops.
+/// Returns the text before the first NUL byte, which is where Redis stops parsing.
 std::string_view terminated(std::string_view text) {
   return text.substr(0, text.find('\0'));
 }

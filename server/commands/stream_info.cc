@@ -14,25 +14,26 @@
 #include "server/commands/options.h"
 #include "server/commands/stream_ids.h"
 
-// XINFO: streams and their groups from the inside.
+// Implements XINFO.
 
 namespace kindred {
 
 namespace {
 
-/// Asks for the full groups of a stream, and for `entries` of its entries.
+/// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
 void ask_for_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
   ElementRequest request;
   request.type = kTypeStream;
   request.what = ElementRequest::What::kStreamParts;
   request.integer = entries;
   request.cursor = flags;
-  request.arguments.assign(call.args().begin() + 2, call.args().end());  // for the reply alone
+  // Only the renderer uses these arguments.
+  request.arguments.assign(call.args().begin() + 2, call.args().end());
   submit_request(call, request, render, 2);
 }
 
-/// The stream that was told, as far as it was asked for. It borrows the outcome. Nothing where the
-/// error is written.
+/// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
+/// an error reply and returns nullopt.
 std::optional<Stream> stream_told(Call& call, Outcome& outcome) {
   if (!has_answer(call, outcome)) {
     return std::nullopt;
@@ -62,7 +63,7 @@ void write_number(std::string_view name, uint64_t number, ReplyWriter& reply) {
   reply.integer(static_cast<int64_t>(number));
 }
 
-/// How far a group has read, and how far it is behind.
+/// Writes a consumer group's entries-read and lag fields.
 void write_progress(const Stream& stream, const StreamGroup& group, ReplyWriter& reply) {
   reply.bulk("entries-read");
   if (group.entries_read == StreamGroup::kUnknown) {
@@ -78,7 +79,7 @@ void write_progress(const Stream& stream, const StreamGroup& group, ReplyWriter&
   }
 }
 
-/// What each consumer has pending, in the order of ids.
+/// The pending entries of each consumer, ordered by id.
 using PendingOfConsumers = std::map<std::string_view, std::vector<const PendingEntry*>>;
 
 PendingOfConsumers pending_of_consumers(const StreamGroup& group) {
@@ -120,7 +121,8 @@ void tell_consumers(Call& call, Outcome& outcome) {
     return;
   }
   ElementRequest request;
-  static_cast<void>(decode_request(call.slot().key, &request));  // made by ask_for_parts()
+  // Decoding cannot fail, because ask_for_parts() built the request.
+  static_cast<void>(decode_request(call.slot().key, &request));
   const StreamGroup* group = stream->find_group(request.arguments[1]);
   if (group == nullptr) {
     call.error(no_group_of_key_error(request.arguments[0], request.arguments[1]));
@@ -143,9 +145,9 @@ void run_xinfo_consumers(Call& call) {
   ask_for_parts(call, 1, stream_flag::kFullGroups, tell_consumers);
 }
 
-/// The fields that XINFO STREAM has with and without FULL.
+/// Writes the fields that XINFO STREAM reports both with and without FULL.
 void write_figures(const Stream& stream, ReplyWriter& reply) {
-  constexpr uint64_t kEntriesANode = 100;  // Redis's stream-node-max-entries
+  constexpr uint64_t kEntriesANode = 100;  // Redis's default stream-node-max-entries.
   const uint64_t keys = (stream.length + kEntriesANode - 1) / kEntriesANode;
   write_number("length", stream.length, reply);
   write_number("radix-tree-keys", keys, reply);
@@ -179,7 +181,7 @@ void tell_stream(Call& call, Outcome& outcome) {
   }
 }
 
-/// At most `count` of them; of a consumer, which is named, without its name.
+/// Writes up to `count` pending entries, each with its consumer's name if `names_consumer` is set.
 void write_pending(std::span<const PendingEntry* const> pending, bool names_consumer, size_t count,
                    ReplyWriter& reply) {
   pending = pending.first(std::min(count, pending.size()));
@@ -318,7 +320,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Tells of a stream; with FULL also of its groups.",
+     .summary = "Describes a stream. FULL includes its entries and consumer groups.",
      .syntax = "key [FULL [COUNT count]]"},
 };
 
@@ -329,7 +331,7 @@ constexpr CommandSpec kStreamInfoCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Tells of streams, their groups and consumers.",
+     .summary = "Inspects streams, consumer groups and consumers.",
      .subcommands = kXinfoSubcommands},
 };
 

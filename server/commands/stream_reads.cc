@@ -17,7 +17,7 @@
 #include "server/commands/stages.h"
 #include "server/commands/stream_ids.h"
 
-// XREAD and XREADGROUP.
+// Implements XREAD and XREADGROUP.
 
 namespace kindred {
 
@@ -25,23 +25,24 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// What both take. Numbers are those of arguments.
+/// The parsed options of XREAD and XREADGROUP.
 struct ReadOptions {
-  int64_t count = 0;  // 0: all
-  size_t group = 0;   // 0: none is given; its consumer follows
+  int64_t count = 0;  // The COUNT option, or 0 for no limit.
+  // The argument index of the group name, or 0 for none. The consumer name follows it.
+  size_t group = 0;
   bool is_not_pending = false;
   size_t first_key = 0;
   size_t keys = 0;
-  std::optional<uint64_t> timeout_ms = {};  // BLOCK; 0: for ever
+  std::optional<uint64_t> timeout_ms = {};  // The BLOCK timeout. A value of 0 waits forever.
 };
 
-/// Entries of each stream above its id, which follows all keys. It may wait until there are some.
+/// Reads the entries after a given id from each stream, and optionally blocks until there are some.
 class ReadStreams final : public Stages {
  public:
   explicit ReadStreams(const ReadOptions& options) : options_(options) {}
 
  private:
-  using Keys = std::span<const uint32_t>;  // numbers from 0 on
+  using Keys = std::span<const uint32_t>;  // Zero-based key numbers.
 
   void begin(Call& call) override {
     prepare();
@@ -77,8 +78,9 @@ class ReadStreams final : public Stages {
     }
   }
 
-  /// Looks first where that tells something: of groups whether all are there, as else nothing is
-  /// handed out, and from when on something is new; of "$" what it stands for.
+  /// Starts an attempt, after reading the streams' metadata if necessary. XREADGROUP must check
+  /// that all groups exist before it delivers entries. A blocking read must resolve "$" and learn
+  /// which writes count as new.
   void try_keys(Call& call, Keys keys) {
     keys_.assign(keys.begin(), keys.end());
     only_checks_ = keys.empty();
@@ -97,7 +99,7 @@ class ReadStreams final : public Stages {
   Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
     const size_t index = options_.first_key + key;
     const std::optional<StreamId>& id = ids_[key];
-    // Nothing is above the last id, nor above the highest.
+    // Use an empty range for an unresolved "$" and for the maximum id, since no entry follows them.
     const StreamId from = id ? id_after(*id).value_or(kHighestStreamId) : kHighestStreamId;
     const StreamId to = id && id != kHighestStreamId ? kHighestStreamId : StreamId{};
     ElementRequest request;
@@ -118,9 +120,9 @@ class ReadStreams final : public Stages {
     return request_operation(operation(call, OpKind::kRead, index).key, request, bytes);
   }
 
-  /// Asks for the keys that are tried, from the one at `first` on.
+  /// Submits the next batch of requests, starting at position `first` of `keys_`.
   void ask_from(Call& call, size_t first, What what) {
-    constexpr size_t kAtOnce = 8;  // each may go through a long stream
+    constexpr size_t kAtOnce = 8;  // The batch is limited because each read may scan a long stream.
     const size_t end = std::min(keys_.size(), first + kAtOnce);
     std::vector<std::string> bytes(end - first);
     std::vector<Operation> operations;
@@ -148,7 +150,7 @@ class ReadStreams final : public Stages {
           what == What::kExistence ? take_looks(outcomes, first) : take_answers(outcomes, first);
           if (told_bytes_ > kToldBytesMax && !is_of_group()) {
             return answered.error(
-                "ERR the reply would be too long, ask for fewer entries by COUNT");
+                "ERR the reply would be too long (over 512 MB); use COUNT to request fewer entries");
           }
           if (end < keys_.size()) {
             ask_from(answered, end, what);
@@ -162,8 +164,8 @@ class ReadStreams final : public Stages {
         });
   }
 
-  /// Whether the consumer has been given entries, which nobody else gets any more: these are told,
-  /// whatever becomes of the other streams.
+  /// Returns whether entries have been assigned to the consumer. No other consumer will receive
+  /// them, so they must be returned even if other streams fail.
   bool has_handed_out(const std::vector<Outcome>& outcomes) const {
     const auto has_entries = [](const Outcome& outcome) {
       return outcome.code == OutcomeCode::kOk && outcome.has_value && outcome.value.size() > 0;
@@ -217,7 +219,7 @@ class ReadStreams final : public Stages {
     }
   }
 
-  /// Writes the error of the first key that has one.
+  /// If any key failed, writes the first error and returns true.
   bool is_refused(Call& call, std::span<const Outcome> outcomes, size_t first) {
     for (size_t i = 0; i < outcomes.size(); ++i) {
       if (any_failed(call, outcomes.subspan(i, 1), is_of_group() && first > 0)) {
@@ -232,7 +234,8 @@ class ReadStreams final : public Stages {
     return false;
   }
 
-  /// What a consumer has pending is told also where it is nothing.
+  /// Returns whether the stream appears in the reply. A read of pending entries appears even if it
+  /// is empty.
   bool is_told(const Outcome& answer) const {
     return answer.has_value && (is_of_group() || answer.value.size() > 0);
   }
@@ -261,17 +264,20 @@ class ReadStreams final : public Stages {
   }
 
   ReadOptions options_;
-  std::vector<std::optional<StreamId>> ids_;  // by key; nothing for "$" and ">"
-  std::vector<uint32_t> keys_;                // that are tried
-  std::vector<Outcome> answers_;              // by key
+  // The start id for each key, or nullopt for "$" and ">".
+  std::vector<std::optional<StreamId>> ids_;
+  std::vector<uint32_t> keys_;  // The keys of the current attempt.
+  std::vector<Outcome> answers_;  // The outcome for each key.
   static constexpr size_t kToldBytesMax = size_t{512} << 20;
-  size_t told_bytes_ = 0;  // by the answers
+  size_t told_bytes_ = 0;  // The total size of those outcomes.
   std::optional<KeyWait> wait_;
+  // Whether this attempt only checks that the streams and groups still exist. Deleting them does
+  // not wake blocked clients.
   bool only_checks_ =
-      false;  // that streams and groups are still there: nobody is woken when they go
+      false;
 };
 
-/// BLOCK's argument. Nothing where the error is written.
+/// Parses the BLOCK timeout. On failure, writes an error reply and returns nullopt.
 std::optional<uint64_t> wait_milliseconds(Call& call, size_t index) {
   const auto timeout_ms = parse_int64(call.arg(index));
   if (!timeout_ms || *timeout_ms < 0) {
@@ -281,7 +287,7 @@ std::optional<uint64_t> wait_milliseconds(Call& call, size_t index) {
   return static_cast<uint64_t>(*timeout_ms);
 }
 
-/// Nothing where the error is written.
+/// Parses the options. On failure, writes an error reply and returns nullopt.
 std::optional<ReadOptions> read_options(Call& call, bool is_of_group) {
   constexpr std::string_view kOnlyOfGroups =
       " option is only supported by XREADGROUP. You called XREAD instead.";
@@ -343,7 +349,7 @@ std::optional<ReadOptions> read_options(Call& call, bool is_of_group) {
   return options;
 }
 
-/// False where the error is written.
+/// Validates the ids that follow the keys. On failure, writes an error reply and returns false.
 bool has_good_ids(Call& call, const ReadOptions& options) {
   for (size_t i = options.first_key + options.keys; i < call.arg_count(); ++i) {
     const std::string_view text = call.arg(i);
@@ -368,7 +374,7 @@ bool has_good_ids(Call& call, const ReadOptions& options) {
   return true;
 }
 
-/// XREAD, XREADGROUP.
+/// Handles XREAD and XREADGROUP.
 void run_xread(Call& call) {
   const auto options = read_options(call, call.spec().id == CommandId::kXreadgroup);
   if (options && has_good_ids(call, *options)) {
@@ -393,7 +399,7 @@ constexpr CommandSpec kStreamReadsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers the entries above an id, of one stream or several.",
+     .summary = "Returns the entries after a given id from one or more streams.",
      .syntax = "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]"},
     {.name = "xreadgroup",
      .id = CommandId::kXreadgroup,
@@ -411,8 +417,7 @@ constexpr CommandSpec kStreamReadsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary =
-         "Hands a consumer entries that no other of its group has, or again those it has pending.",
+     .summary = "Delivers new entries to a consumer in a group, or returns its pending entries.",
      .syntax = "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key "
                "...] id [id ...]"},
 };

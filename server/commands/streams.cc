@@ -12,7 +12,8 @@
 #include "server/commands/options.h"
 #include "server/commands/stream_ids.h"
 
-// Entries of streams. Groups, XREAD and XINFO have files of their own.
+// Implements the commands on stream entries. Consumer groups, XREAD and XINFO are in separate
+// files.
 
 namespace kindred {
 
@@ -20,7 +21,7 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// XADD's id, or "*", or "5-*".
+/// XADD's id argument, which is an explicit id, "*", or a partial id such as "5-*".
 struct IdToAdd {
   StreamId id;
   uint64_t flags = 0;
@@ -39,14 +40,14 @@ std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
   return IdToAdd{*id, has_any_sequence ? stream_flag::kAnySequence : 0};
 }
 
-/// What XADD and XTRIM take before the entry.
+/// The options of XADD and XTRIM.
 struct TrimOptions {
   StreamTrim trim;
   bool only_if_present = false;
-  size_t end = 0;  // the argument behind them
+  size_t end = 0;  // The index of the first argument after the options.
 };
 
-/// Reads the threshold behind MAXLEN or MINID.
+/// Parses the threshold that follows MAXLEN or MINID.
 bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
   if (trim->by != StreamTrim::By::kNothing) {
     call.error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
@@ -72,7 +73,7 @@ bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
   return length.has_value();
 }
 
-/// What is wrong with options that go together; empty: nothing.
+/// Returns the error for an invalid combination of options, or an empty string.
 std::string_view flaw_of(const StreamTrim& trim, bool has_limit, bool adds) {
   if (trim.limit != 0 && trim.by == StreamTrim::By::kNothing) {
     return "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
@@ -86,9 +87,10 @@ std::string_view flaw_of(const StreamTrim& trim, bool has_limit, bool adds) {
   return {};
 }
 
-/// Nothing where the error is written. XADD's end at what is none of them.
+/// Parses the options. For XADD, they end at the first argument that is not an option. On failure,
+/// writes an error reply and returns nullopt.
 std::optional<TrimOptions> trim_options(Call& call, bool adds) {
-  constexpr uint64_t kUsualLimit = 10'000;  // a hundred times stream-node-max-entries
+  constexpr uint64_t kUsualLimit = 10'000;  // Redis's default, 100 * stream-node-max-entries.
   TrimOptions options;
   bool has_limit = false;
   size_t i = 2;
@@ -125,7 +127,7 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
   }
   options.end = i;
   if (const std::string_view flaw = flaw_of(options.trim, has_limit, adds); !flaw.empty()) {
-    // Redis reads XADD's id first.
+    // Redis reports an invalid XADD id before an invalid combination of options.
     const bool is_id = !adds || i >= call.arg_count() || parse_id_to_add(call.arg(i)).has_value();
     call.error(is_id ? flaw : kInvalidStreamId);
     return std::nullopt;
@@ -150,13 +152,14 @@ void tell_added(Call& call, Outcome& outcome) {
           "ERR The ID specified in XADD is equal or smaller than the target stream top item");
       return;
     case StreamFlaw::kNoSequenceLeft:
-      call.error("ERR Elements are too large to be stored");  // Redis's words
+      // Redis uses this text when the sequence number overflows.
+      call.error("ERR Elements are too large to be stored");
       return;
     case StreamFlaw::kNoIdLeft:
       call.error("ERR The stream has exhausted the last possible ID, unable to add more items");
       return;
     default:
-      call.reply().null();  // NOMKSTREAM
+      call.reply().null();  // The key is missing and NOMKSTREAM was given.
       return;
   }
 }
@@ -293,7 +296,8 @@ void tell_stream_range(Call& call, Outcome& outcome) {
   }
   const bool wants_none = call.slot().number == 0;
   if (wants_none && outcome.has_value) {
-    call.reply().null_array();  // of a missing key Redis answers an empty one
+    // For COUNT 0, Redis returns null if the key exists and an empty array otherwise.
+    call.reply().null_array();
   } else if (wants_none) {
     call.reply().array(0);
   } else {
@@ -301,7 +305,7 @@ void tell_stream_range(Call& call, Outcome& outcome) {
   }
 }
 
-/// XRANGE, XREVRANGE.
+/// Handles XRANGE and XREVRANGE.
 void run_range(Call& call) {
   const bool is_reversed = call.spec().id == CommandId::kXrevrange;
   const auto lowest = range_end_argument(call, is_reversed ? 3 : 2, RangeEnd::kLowest);
@@ -346,7 +350,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Adds an entry to a stream, which it may make, and answers the id.",
+     .summary = "Appends an entry to a stream, creating the stream if needed, and returns its id.",
      .syntax = "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field "
                "value [field value ...]",
      .tips = "nondeterministic_output"},
@@ -361,7 +365,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Removes entries from a stream and answers how many there were.",
+     .summary = "Removes entries from a stream and returns the number removed.",
      .syntax = "key id [id ...]"},
     {.name = "xlen",
      .id = CommandId::kXlen,
@@ -374,7 +378,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers how many entries a stream has.",
+     .summary = "Returns how many entries a stream has.",
      .syntax = "key"},
     {.name = "xrange",
      .id = CommandId::kXrange,
@@ -387,7 +391,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers the entries of a stream between two ids.",
+     .summary = "Returns the entries of a stream between two ids.",
      .syntax = "key start end [COUNT count]"},
     {.name = "xrevrange",
      .id = CommandId::kXrevrange,
@@ -400,7 +404,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Answers the entries of a stream between two ids, the highest first.",
+     .summary = "Returns the entries of a stream between two ids, the highest first.",
      .syntax = "key end start [COUNT count]"},
     {.name = "xsetid",
      .id = CommandId::kXsetid,
@@ -426,7 +430,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Removes the oldest entries of a stream and answers how many.",
+     .summary = "Removes the oldest entries of a stream and returns the number removed.",
      .syntax = "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
      .tips = "nondeterministic_output"},
 };

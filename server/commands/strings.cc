@@ -82,7 +82,7 @@ class GetMany final : public Gather {
   void begin(Call&) override { values_.resize(total()); }
   void prepare(size_t, Operation* operation) override { operation->kind = OpKind::kRead; }
   void take(Call& call, size_t part, Outcome& outcome) override {
-    // A key that holds no string answers as a missing one, as Redis has it.
+    // As in Redis, a key of another type is reported as missing.
     values_[part].found = find_string(call, outcome, &values_[part].value);
   }
   void finish(Call& call) override {
@@ -100,8 +100,8 @@ class GetMany final : public Gather {
   std::vector<Found> values_;
 };
 
-/// The keys are written side by side. One that is named twice is to have its last value, so each of
-/// its writes brings that one.
+/// Implements MSET with parallel writes. If a key is repeated, each of its writes uses the last
+/// value, so their order does not matter.
 class SetMany final : public Gather {
  public:
   SetMany() : Gather(1, 2) {}
@@ -113,7 +113,7 @@ class SetMany final : public Gather {
     }
   }
   void prepare(size_t index, Operation* operation) override {
-    const auto last = last_.find(arg(index));  // none in a transaction that runs as one
+    const auto last = last_.find(arg(index));
     operation->kind = OpKind::kSet;
     operation->value = Value::borrowed(arg((last == last_.end() ? index : last->second) + 1));
   }
@@ -123,7 +123,7 @@ class SetMany final : public Gather {
   std::unordered_map<std::string_view, size_t> last_;
 };
 
-/// Apart, so that the plain SET does not pay for it.
+/// Submits a conditional SET. It is not inlined, to keep the plain SET path small.
 [[gnu::noinline]] void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetTerms terms,
                                   OutcomeRenderer render) {
   call.submit(call.modification(
@@ -274,7 +274,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "2.0.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Adds to the end of a value and answers its length.",
+     .summary = "Appends to a string and returns its new length.",
      .syntax = "key value"},
     {.name = "decr",
      .id = CommandId::kDecr,
@@ -290,7 +290,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Takes one off an integer.",
+     .summary = "Decrements an integer by one.",
      .syntax = "key"},
     {.name = "decrby",
      .id = CommandId::kDecrby,
@@ -306,7 +306,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Takes an amount off an integer.",
+     .summary = "Decrements an integer by an amount.",
      .syntax = "key decrement"},
     {.name = "get",
      .id = CommandId::kGet,
@@ -319,7 +319,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Answers the value of a key.",
+     .summary = "Returns the value of a key.",
      .syntax = "key"},
     {.name = "getdel",
      .id = CommandId::kGetdel,
@@ -335,7 +335,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Answers the value of a key and deletes it.",
+     .summary = "Returns the value of a key and deletes it.",
      .syntax = "key"},
     {.name = "getex",
      .id = CommandId::kGetex,
@@ -351,7 +351,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Answers the value of a key and may change its expiry.",
+     .summary = "Returns the value of a key and optionally changes its expiry time.",
      .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
                "unix-time-milliseconds | PERSIST]"},
     {.name = "getrange",
@@ -364,8 +364,8 @@ constexpr CommandSpec kStringsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "string",
      .since = "2.4.0",
-     .complexity = "O(N) in the length of the answer",
-     .summary = "Answers a part of a value.",
+     .complexity = "O(N) in the length of the substring",
+     .summary = "Returns a substring of a value.",
      .syntax = "key start end"},
     {.name = "getset",
      .id = CommandId::kGetset,
@@ -381,7 +381,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Sets a key and answers the value that it had.",
+     .summary = "Sets a key and returns its previous value.",
      .syntax = "key value",
      .deprecated_since = "6.2.0",
      .replaced_by = "SET with GET"},
@@ -399,7 +399,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Adds one to an integer.",
+     .summary = "Increments an integer by one.",
      .syntax = "key"},
     {.name = "incrby",
      .id = CommandId::kIncrby,
@@ -415,7 +415,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Adds an amount to an integer.",
+     .summary = "Increments an integer by an amount.",
      .syntax = "key increment"},
     {.name = "incrbyfloat",
      .id = CommandId::kIncrbyfloat,
@@ -444,7 +444,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Answers the values of several keys.",
+     .summary = "Returns the values of several keys.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard"},
     {.name = "mset",
@@ -458,7 +458,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
-     .summary = "Sets several keys, each for itself.",
+     .summary = "Sets several keys. Outside a transaction, it is not atomic across partitions.",
      .syntax = "key value [key value ...]",
      .tips = "request_policy:multi_shard response_policy:all_succeeded"},
     {.name = "psetex",
@@ -472,7 +472,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Sets a key with a life in milliseconds.",
+     .summary = "Sets a key with a time to live in milliseconds.",
      .syntax = "key milliseconds value"},
     {.name = "set",
      .id = CommandId::kSet,
@@ -502,7 +502,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "2.0.0",
      .complexity = "O(1)",
-     .summary = "Sets a key with a life in seconds.",
+     .summary = "Sets a key with a time to live in seconds.",
      .syntax = "key seconds value"},
     {.name = "setnx",
      .id = CommandId::kSetnx,
@@ -541,7 +541,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .group = "string",
      .since = "2.2.0",
      .complexity = "O(1)",
-     .summary = "Answers the length of a value.",
+     .summary = "Returns the length of a value.",
      .syntax = "key"},
     {.name = "substr",
      .id = CommandId::kSubstr,
@@ -553,8 +553,8 @@ constexpr CommandSpec kStringsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "string",
      .since = "1.0.0",
-     .complexity = "O(N) in the length of the answer",
-     .summary = "Answers a part of a value, as GETRANGE.",
+     .complexity = "O(N) in the length of the substring",
+     .summary = "Returns a substring of a value. It is identical to GETRANGE.",
      .syntax = "key start end",
      .deprecated_since = "2.0.0",
      .replaced_by = "GETRANGE"},

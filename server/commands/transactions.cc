@@ -38,7 +38,7 @@ constexpr CommandSpec kTransactionsCommands[] = {
      .group = "transactions",
      .since = "2.0.0",
      .complexity = "O(N) in the number of queued commands",
-     .summary = "Drops the queued commands."},
+     .summary = "Discards the queued commands and ends the transaction."},
     {.name = "multi",
      .id = CommandId::kMulti,
      .run = run_multi,
@@ -49,7 +49,7 @@ constexpr CommandSpec kTransactionsCommands[] = {
      .group = "transactions",
      .since = "1.2.0",
      .complexity = "O(1)",
-     .summary = "Queues the commands that follow until EXEC."},
+     .summary = "Starts a transaction. Later commands are queued until EXEC."},
 };
 
 }  // namespace

@@ -29,7 +29,8 @@ std::string dot_text(const Dot& dot) {
   return hex(dot.actor) + "@" + std::to_string(dot.stamp);
 }
 
-/// What a context is bound to: the key with its database, wherever it lies.
+/// Returns the name that a causal context is bound to. It includes the database, but does not
+/// depend on the key's partition.
 std::string bound_name(Call& call, std::string_view key) {
   return full_pattern(call.database_id(), key);
 }
@@ -45,13 +46,13 @@ std::string_view bad_context_text(ContextStatus status) {
     case ContextStatus::kOk:
       break;
     case ContextStatus::kMalformed:
-      return "BADCONTEXT not a context of this version";
+      return "BADCONTEXT the context is malformed or has an unsupported format";
     case ContextStatus::kUnknownTagKey:
-      return "BADCONTEXT the key that tagged the context is no longer valid";
+      return "BADCONTEXT the context's signing key is no longer valid; get a new context with DGET";
     case ContextStatus::kForged:
-      return "BADCONTEXT the context was altered, or is another cluster's";
+      return "BADCONTEXT the context was altered or belongs to another cluster";
     case ContextStatus::kOtherKey:
-      return "BADCONTEXT the context is of another key";
+      return "BADCONTEXT the context belongs to another key";
   }
   return "BADCONTEXT refused";
 }
@@ -61,7 +62,8 @@ void refuse_context(Call& call, ContextStatus status) {
   call.error(bad_context_text(status));
 }
 
-/// False where the error is written. The empty text is the empty context.
+/// Decodes a causal context. An empty string is the empty context. On failure, writes an error
+/// reply and returns false.
 bool context_argument(Call& call, std::string_view key, std::string_view text,
                       ClientContext* context) {
   if (text.empty()) {
@@ -80,9 +82,10 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
 
 // --- reading ---
 
-// Of ReplySlot::flags.
+// Bits of ReplySlot::flags.
 constexpr uint16_t kWithMeta = 1;
-constexpr uint16_t kOfField = 2;  // ReplySlot::key ends in the field's name, of `number` bytes
+// If set, the last ReplySlot::number bytes of ReplySlot::key are the field name.
+constexpr uint16_t kOfField = 2;
 
 void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, uint64_t now_ms) {
   if (!with_meta) {
@@ -97,14 +100,14 @@ void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, u
                                           : static_cast<int64_t>(sibling.expire_at_ms - now_ms));
 }
 
-/// The versions of a string that live; of a collection one, whose value is how many elements it
-/// has.
+/// Returns the live versions of a string. A collection is shown as one version whose value is its
+/// element count.
 std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   const State& state = read.state;
   std::vector<Sibling> shown;
   if (const auto collection = collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
-    if (collection->type != kTypeString) {  // a HyperLogLog shows itself
+    if (collection->type != kTypeString) {  // A HyperLogLog shows its value instead of a count.
       const size_t count = read.is_answered ? static_cast<size_t>(read.integer)
                                             : count_elements(state, collection->type, now_ms);
       shown.back().value = Value::copied(std::to_string(count));
@@ -117,7 +120,7 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   return shown;
 }
 
-/// The versions of one field or member that live.
+/// Returns the live versions of one field or member.
 std::vector<Sibling> versions_of_field(const State& state, std::string_view field,
                                        uint64_t now_ms) {
   std::vector<Sibling> shown;
@@ -137,11 +140,11 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
   return shown;
 }
 
-/// The key's context. Where that has no room for all who wrote the key, a field's versions go
-/// first.
+/// Returns the key's causal context. If it is too large to include every writer, the versions in
+/// `of_field` take priority.
 ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_field) {
   State part;
-  if (!read.is_answered) {  // else the state lacks most elements
+  if (!read.is_answered) {  // The read returned the full state, not just part of a collection.
     ClientContext context = context_of_read(read.state);
     if (std::all_of(of_field.begin(), of_field.end(), [&context](const Sibling& version) {
           return context.covered.covers(version.dot);
@@ -155,7 +158,7 @@ ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_fie
   return context_of_read(part);
 }
 
-/// Tells a read what it needs of a large collection: see read_collection().
+/// Encodes which part of a large collection a read needs. See read_collection().
 std::string part_wanted(std::optional<std::string_view> field) {
   ElementRequest request;
   request.what = field ? ElementRequest::What::kFind : ElementRequest::What::kCount;
@@ -165,7 +168,8 @@ std::string part_wanted(std::optional<std::string_view> field) {
   return encode_request(request);
 }
 
-/// Context, living siblings, and how strict the answer is where that is wanted.
+/// Writes a DGET reply: the context, the live siblings and, with WITHMETA, whether the quorum was
+/// strict or sloppy.
 void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
                     std::optional<std::string_view> field = std::nullopt) {
   const uint64_t now_ms = call.now_ms();
@@ -205,7 +209,7 @@ void tell_versions(Call& call, Outcome& outcome) {
   write_versions(call, both.substr(0, key_size), outcome, with_meta, both.substr(key_size));
 }
 
-/// DMGET: each element is DGET's reply for its key, an error included.
+/// Implements DMGET. Each element of the reply is the DGET reply or the error for one key.
 class ReadMany final : public Gather {
  public:
   ReadMany() : Gather(1, 1) {}
@@ -304,7 +308,7 @@ void tell_explanation(Call& call, Outcome& outcome) {
   reply.integer(agree ? 1 : 0);
 }
 
-/// DCONTEXT: who made the versions it covers is asked of the nodes.
+/// Implements DCONTEXT. It asks the cluster which node each actor in the context belongs to.
 class ExplainContext final : public Task {
  public:
   explicit ExplainContext(ContextDescription description) : description_(std::move(description)) {}
@@ -346,7 +350,8 @@ class ExplainContext final : public Task {
   }
 
  private:
-  /// Who, on which node, and whether all up to the counter or just that one.
+  /// Writes one context entry. `covers` says whether it covers all of the actor's writes up to the
+  /// counter, or only that one.
   static void write_entry(ReplyWriter& reply, const Dot& last, std::string_view node,
                           std::string_view covers) {
     reply.map(4);
@@ -385,7 +390,7 @@ void run_dmget(Call& call) {
   call.start(std::make_unique<ReadMany>());
 }
 
-/// A write of one field's versions. `bytes` keeps it until it is asked.
+/// Builds a versioned write of one field. `bytes` must stay valid until the operation is submitted.
 Operation on_field(const KeyRef& key, ElementRequest::What what,
                    std::vector<std::string_view> arguments, std::string* bytes) {
   ElementRequest request;
@@ -472,7 +477,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Shows what a causal context holds.",
+     .summary = "Decodes a causal context and lists the versions that it covers.",
      .syntax = "context"},
     {.name = "ddel",
      .id = CommandId::kDdel,
@@ -485,7 +490,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Deletes exactly the versions that a context covers and answers the new context.",
+     .summary = "Deletes exactly the versions that a context covers and returns the new context.",
      .syntax = "key context [FIELD field] [W copies] [TIMEOUT milliseconds]"},
     {.name = "dexplain",
      .id = CommandId::kDexplain,
@@ -497,8 +502,8 @@ constexpr CommandSpec kVersionsCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo}},
      .group = "kindred",
      .since = "0.1.0",
-     .complexity = "O(N) in the number of copies",
-     .summary = "Shows where a key lives, and what each copy holds of it.",
+     .complexity = "O(N) in the number of replicas",
+     .summary = "Shows which nodes store a key and which versions each replica has.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "dget",
@@ -512,7 +517,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Answers the causal context of a key and all its sibling values.",
+     .summary = "Returns the causal context of a key and all its sibling values.",
      .syntax =
          "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
     {.name = "dmget",
@@ -526,7 +531,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Answers as DGET for several keys.",
+     .summary = "Returns the DGET reply for each of several keys.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard"},
     {.name = "dput",
@@ -540,8 +545,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Writes a value that replaces exactly the versions that a context covers, and "
-                "answers the new context.",
+     .summary = "Writes a value that replaces exactly the versions that a context covers, and returns the new context.",
      .syntax = "key context value [FIELD field] [W copies] [DW copies] [PW copies] [EX seconds | "
                "PX milliseconds "
                "| EXAT unix-time-seconds | PXAT unix-time-milliseconds] [TIMEOUT milliseconds]"},

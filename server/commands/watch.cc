@@ -1,4 +1,4 @@
-// WATCH: what the keys are now, for EXEC to compare them with.
+// Implements WATCH, which records a fingerprint of each key for EXEC to compare.
 #include <memory>
 #include <string>
 #include <vector>
@@ -63,7 +63,7 @@ constexpr CommandSpec kWatchCommands[] = {
      .group = "transactions",
      .since = "2.2.0",
      .complexity = "O(1)",
-     .summary = "Forgets the watched keys."},
+     .summary = "Stops watching all keys."},
     {.name = "watch",
      .id = CommandId::kWatch,
      .run = run_watch,
@@ -77,7 +77,7 @@ constexpr CommandSpec kWatchCommands[] = {
      .group = "transactions",
      .since = "2.2.0",
      .complexity = "O(N) in the number of keys",
-     .summary = "Lets EXEC refuse if one of the keys is written before it.",
+     .summary = "Makes the next EXEC abort if any of the keys is modified first.",
      .syntax = "key [key ...]"},
 };
 

@@ -12,27 +12,29 @@ namespace kindred {
 enum class DurabilityDirective : uint8_t { kNone, kAsync, kGroup };
 enum class LogVerbosity : uint8_t { kDebug, kVerbose, kNotice, kWarning };
 
-/// Whether clients must show a certificate.
+/// Whether TLS clients must present a certificate.
 enum class TlsClients : uint8_t { kYes, kNo, kOptional };
 
-/// Unsent output above which a client is cut off: at once, or where it stays so for some time; 0:
-/// never.
+/// Limits on a client's unsent output. The client is disconnected when it exceeds `hard_bytes`, or
+/// stays above `soft_bytes` for `soft_s` seconds. A size of 0 disables that limit.
 struct OutputLimitDirective {
   uint64_t hard_bytes = 0;
   uint64_t soft_bytes = 0;
   uint32_t soft_s = 0;
 };
 
-/// client-output-buffer-limit. A node has no clients of the class 'replica': its limit is shown.
+/// The value of client-output-buffer-limit. The `replica` class exists only for compatibility with
+/// Redis and has no effect.
 struct OutputLimits {
   OutputLimitDirective normal{2ULL << 30, 0, 0};
   OutputLimitDirective replica{256ULL << 20, 64ULL << 20, 60};
   OutputLimitDirective pubsub{32ULL << 20, 8ULL << 20, 60};
 };
 
-/// maxmemory-clients: a share of the machine's memory, or a size; 0: no limit.
+/// The value of maxmemory-clients: a percentage of the machine's memory or a size. If both are 0,
+/// there is no limit.
 struct ClientMemoryDirective {
-  uint32_t percent = 25;  // 0: `bytes` counts
+  uint32_t percent = 25;  // If this is 0, `bytes` applies instead.
   uint64_t bytes = 0;
 };
 
@@ -43,18 +45,20 @@ struct SeedAddress {
   friend bool operator==(const SeedAddress&, const SeedAddress&) = default;
 };
 
-/// What the directives say, one member each; the table in directives.cc fills and prints it.
+/// The node's settings, with one member per directive. The table in directives.cc parses, prints
+/// and documents them.
 struct Config {
-  std::string config_file;  // that it was read from, with its whole path; empty: from none
-  std::vector<std::string> bind = {"127.0.0.1"};  // numeric; the first one is announced
+  std::string config_file;  // The absolute path of the configuration file, or empty for none.
+  /// Numeric addresses. The first one is announced to other nodes by default.
+  std::vector<std::string> bind = {"127.0.0.1"};
   uint16_t port = 6379;
-  uint16_t peer_port = 0;  // 0: port + 10000
+  uint16_t peer_port = 0;  // 0 means the client port + 10000.
   std::string announce_host;
-  uint16_t admin_port = 0;  // 0: none
+  uint16_t admin_port = 0;  // 0 disables the admin pages.
   uint16_t announce_port = 0;
   uint16_t announce_peer_port = 0;
   std::string dir = ".";
-  std::string restore;  // a backup's directory; empty: none
+  std::string restore;  // The backup directory to restore from, or empty for none.
   std::string node_name;
   std::string zone = "default";
   uint32_t weight = 1;
@@ -79,30 +83,30 @@ struct Config {
   uint64_t batch_delay_us = 500;
   uint64_t background_p99_target_us = 0;
   uint64_t tombstone_grace_ms = 86'400'000;
-  uint32_t anti_entropy_interval_ms = 10'000;  // 0: never
+  uint32_t anti_entropy_interval_ms = 10'000;  // 0 disables periodic anti-entropy.
   uint32_t request_timeout_ms = 1000;
   uint32_t max_siblings = 100;
-  std::vector<Keyspace> keyspaces;  // as a cluster is founded with
-  uint32_t workers = 0;             // 0: one a core
+  std::vector<Keyspace> keyspaces;  // The initial keyspaces, used only when forming a new cluster.
+  uint32_t workers = 0;  // 0 derives the number from the CPU cores.
   uint32_t maxclients = 10000;
   uint64_t proto_max_bulk_len_bytes = 512ULL << 20;
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;
   uint32_t timeout_s = 0;
-  uint32_t tcp_keepalive_s = 300;                // 0: none
-  uint32_t notify_events = 0;                    // event_class bits; 0: none
-  bool is_pubsub_of_cluster = true;              // pubsub-scope
-  uint64_t tracking_table_max_keys = 1'000'000;  // 0: no limit
-  int64_t slowlog_log_slower_than_us = 10'000;   // negative: none
+  uint32_t tcp_keepalive_s = 300;  // 0 disables keepalive probes.
+  uint32_t notify_events = 0;  // A mask of `event_class` bits.
+  bool is_pubsub_of_cluster = true;  // True if pubsub-scope is `cluster`.
+  uint64_t tracking_table_max_keys = 1'000'000;  // 0 means no limit.
+  int64_t slowlog_log_slower_than_us = 10'000;  // A negative value disables the slow log.
   uint64_t slowlog_max_len = 128;
   uint64_t acllog_max_len = 128;
   uint32_t busy_reply_threshold_ms = 5000;
   std::string requirepass;
-  std::vector<std::vector<std::string>> users;  // of each `user` line the words after it
-  std::string aclfile;                          // empty: none
+  std::vector<std::vector<std::string>> users;  // The arguments of each `user` directive.
+  std::string aclfile;
   bool protected_mode = true;
-  std::string cluster_secret;  // empty: none
+  std::string cluster_secret;
   uint16_t tls_port = 0;
   std::string tls_cert_file;
   std::string tls_key_file;
@@ -118,7 +122,7 @@ struct Config {
   uint16_t effective_peer_port() const {
     return peer_port != 0 ? peer_port : static_cast<uint16_t>(client_port() + 10000);
   }
-  /// As announced where announce-port says nothing.
+  /// Returns the client port that is announced unless announce-port overrides it.
   uint16_t client_port() const { return port != 0 ? port : tls_port; }
   bool uses_tls() const { return tls_port != 0 || tls_peers; }
 };

@@ -7,8 +7,8 @@
 #include "server/config/config.h"
 #include "server/config/value_text.h"
 
-/// Setters and printers by the type of a Config member, for the rows of the directive table. A
-/// setter returns what is wrong, worded to follow "directive 'name' ".
+/// Setters and printers for the rows of the directive table, by the type of the Config member. A
+/// setter returns an empty string on success, or an error worded to follow "directive 'name' ".
 namespace kindred::directive_setters {
 
 using Words = std::span<const std::string>;
@@ -56,7 +56,8 @@ std::string set_text(Config& config, Words words) {
   return "";
 }
 
-/// Ends up in records of the cluster and in replies that are split at spaces.
+/// Sets a name. The character set is restricted because names appear in cluster metadata and in
+/// space-separated replies.
 template <auto Member>
 std::string set_name(Config& config, Words words) {
   constexpr size_t kNameSizeMax = 64;
@@ -112,7 +113,7 @@ std::string set_client_memory(Config& config, Words words);
 std::string print_client_memory(const Config& config);
 std::string set_notify_events(Config& config, Words words);
 std::string print_notify_events(const Config& config);
-/// The value of an engine's setting, but for the password that it may hold.
+/// Returns the value of a storage engine setting with any password redacted.
 std::string without_secret(const std::string& name, const std::string& value);
 
 }  // namespace kindred::directive_setters

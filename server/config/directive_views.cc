@@ -1,4 +1,4 @@
-// What is shown of the directive table: CONFIG's answers, --help and the page of the docs.
+// CONFIG GET, CONFIG SET, --help and the reference page, all derived from the directive table.
 #include <algorithm>
 
 #include "protocol/resp/ascii.h"
@@ -108,12 +108,15 @@ std::string directives_help() {
 std::string directives_page() {
   std::string out =
       "# Configuration\n\n"
-      "`kindred-server [FILE.conf] [--directive value ...]`: a file in the manner of redis.conf, "
-      "one directive a line, `#` begins a comment, values may be quoted. Each directive may also "
-      "be given as a flag; flags win over the file. What is unknown or malformed ends the server "
-      "with exit code 1 and one line that names file, line and directive.\n\n"
-      "This page is made from the server's own table (`kindred-server --directives-page`).\n\n"
-      "| directive | value | default | CONFIG SET | what it does |\n|---|---|---|---|---|\n";
+      "Start a node with `kindred-server [FILE.conf] [--directive value ...]`. The file "
+      "uses redis.conf syntax: each line holds one directive, lines that start with `#` "
+      "are comments, and values may be quoted. Every directive is also a command-line "
+      "flag, and flags override the file. If a directive is unknown or malformed, the "
+      "server exits with code 1 and reports the file, line and directive.\n\n"
+      "This page is generated from the server's directive table (`kindred-server "
+      "--directives-page`).\n\n"
+      "| directive | value | default | CONFIG SET | what it does |\n"
+      "|---|---|---|---|---|\n";
   const auto escaped = [](std::string_view text) {
     std::string safe;
     for (const char c : text) {

@@ -10,46 +10,49 @@
 
 namespace kindred {
 
-/// One directive. Parser, --help, CONFIG and the page of the docs all come from the one table.
+/// Describes one configuration directive. A single table of these drives the parser, --help, CONFIG
+/// and the reference page.
 struct Directive {
   std::string_view name;
-  std::string_view argument;      // what may be given, for people
-  std::string_view default_text;  // as CONFIG GET shows it
+  std::string_view argument;  // The argument syntax shown in help.
+  std::string_view default_text;  // The default value shown in help.
   bool settable_at_runtime = false;
   bool repeatable = false;
   std::string_view summary;
-  /// Returns what is wrong with the words, worded to follow "directive 'name' "; empty: taken.
+  /// Applies the arguments. Returns an empty string on success, or an error worded to follow
+  /// "directive 'name' ".
   std::string (*set)(Config& config, std::span<const std::string> words) = nullptr;
-  /// Null: CONFIG GET does not show it.
+  /// Formats the current value. If this is null, CONFIG GET hides the directive.
   std::string (*print)(const Config& config) = nullptr;
-  /// The directive of which this is another name; empty: none.
+  /// The canonical directive name if this entry is an alias, otherwise empty.
   std::string_view alias_of = {};
 };
 
 std::span<const Directive> directives();
-/// Case-insensitive; null where there is none.
+/// Finds a directive by name, ignoring case. Returns null if it is unknown.
 const Directive* find_directive(std::string_view name);
 
-/// Sets one directive; the error is a whole sentence without a full stop.
+/// Sets one directive. Returns an empty string on success, or an error message without a full stop.
 [[nodiscard]] std::string set_directive(Config& config, std::string_view name,
                                         std::span<const std::string> words);
 
-/// A quorum that asks for more copies than there are; no name: none does.
+/// Identifies a directive whose quorum exceeds the number of replicas. `name` is empty if all
+/// directives are valid.
 struct TooLarge {
   std::string_view name;
-  std::string why;  // worded to follow "directive 'name' "
+  std::string why;  // The error, worded to follow "directive 'name' ".
 };
 [[nodiscard]] TooLarge quorum_above_replicas(const Config& config);
 
-/// CONFIG SET's settings, all or none; the error is a whole reply line without '-'.
+/// Applies CONFIG SET atomically. On failure, returns an error reply without the leading '-'.
 [[nodiscard]] std::string set_at_runtime(
     Config& config, const std::vector<std::pair<std::string, std::string>>& settings);
-/// CONFIG GET: (name, value) of the directives that match any of the globs, and of the few of
-/// Redis that tools ask for.
+/// Implements CONFIG GET. Returns the name and value of each directive that matches one of the
+/// globs, including the Redis directives that have fixed values.
 std::vector<std::pair<std::string, std::string>> matching_directives(
     const Config& config, const std::vector<std::string>& globs);
 
-/// --help's list, and docs/configuration.md.
+/// These functions generate the directive list for --help and docs/configuration.md.
 std::string directives_help();
 std::string directives_page();
 

@@ -1,4 +1,4 @@
-// Directives whose values have a form of their own.
+// Parsers and printers for directives that have their own value syntax.
 #include <optional>
 
 #include "protocol/command/keyspace_events.h"
@@ -29,16 +29,17 @@ std::string limit_text(const OutputLimitDirective& limit) {
 
 std::string set_bulk_limit(Config& config, Words words) {
   constexpr uint64_t kMebibyte = 1 << 20;
-  constexpr uint64_t kValueBytesMax = kRecordBytesMax - kMebibyte;  // room for key and context
+  // Leave space in the record for the key and its causal context.
+  constexpr uint64_t kValueBytesMax = kRecordBytesMax - kMebibyte;
   if (words.size() == 1 && parse_memory_size(words[0]).value_or(0) > kValueBytesMax) {
     return must_be("at most " + std::to_string(kValueBytesMax / kMebibyte) +
-                       "mb, as no longer value can be stored",
+                       "mb (the largest value that can be stored)",
                    words);
   }
   return set_size<&Config::proto_max_bulk_len_bytes, kMebibyte>(config, words);
 }
 
-/// Classes that are not named stay as they are.
+/// Client classes that the directive does not mention keep their current limits.
 std::string set_output_limits(Config& config, Words words) {
   constexpr size_t kWordsPerClass = 4;
   OutputLimits limits = config.output_limits;
@@ -55,8 +56,8 @@ std::string set_output_limits(Config& config, Words words) {
   }
   if (!valid) {
     return must_be(
-        "CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS, CLASS being normal, pubsub or replica, and more "
-        "of the kind",
+        "CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS, once or repeated, where CLASS is normal, "
+        "pubsub or replica",
         words);
   }
   config.output_limits = limits;
@@ -110,7 +111,7 @@ std::string without_secret(const std::string& name, const std::string& value) {
       return std::string(kRedacted);
     }
   }
-  // scheme://user:password@host
+  // Redact the password in a URL of the form scheme://user:password@host.
   const size_t authority = value.find("://");
   const size_t at = value.rfind('@');
   if (authority == std::string::npos || at == std::string::npos || at < authority) {

@@ -18,8 +18,8 @@ namespace kindred {
 
 namespace {
 
-// A directive that is not repeatable but given again replaces the earlier one, as in redis.conf; a
-// repeatable one given as a flag replaces the file's list.
+// The parsed command line. As in redis.conf, the last value of a non-repeatable directive wins. The
+// flags --seed, --plugin and --user replace the corresponding lists from the file.
 struct Flags {
   std::vector<std::pair<std::string, std::vector<std::string>>> directives;
   std::string file;
@@ -40,7 +40,7 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
     } else if (flags->directives.empty() && i == 0) {
       flags->file = argument;
     } else if (flags->directives.empty()) {
-      return "command line: '" + argument + "' follows no --directive";
+      return "command line: '" + argument + "' is not preceded by a --directive";
     } else {
       flags->directives.back().second.push_back(argument);
     }
@@ -75,13 +75,13 @@ std::string apply_flags(const Flags& flags, Config* config) {
 std::string make_numeric(std::string* host, std::string_view directive) {
   const std::string numeric = resolve_host(*host);
   if (numeric.empty()) {
-    return "directive '" + std::string(directive) + "': no address is known for '" + *host + "'";
+    return "directive '" + std::string(directive) + "': cannot resolve the host '" + *host + "'";
   }
   *host = numeric;
   return "";
 }
 
-// What single directives can't see.
+// Checks the constraints that involve several directives, and resolves host names.
 std::string check_across_directives(Config* config) {
   for (std::string& host : config->bind) {
     std::string error = make_numeric(&host, "bind");
@@ -90,17 +90,18 @@ std::string check_across_directives(Config* config) {
     }
     if (!is_loopback(host) && config->cluster_secret.empty() && !config->tls_peers) {
       return "directive 'bind' beyond loopback ('" + host +
-             "') needs a cluster-secret or tls-peers: whoever reaches the peer port could join in";
+             "') needs a cluster-secret or tls-peers: otherwise anyone who can reach the peer "
+             "port could join the cluster";
     }
   }
   if (config->client_port() == 0) {
-    return "directive 'port' may be 0 only where tls-port is not";
+    return "directive 'port' may be 0 only if tls-port is set";
   }
   if (config->port == config->tls_port) {
     return "directive 'tls-port' must differ from port";
   }
   if (config->peer_port == 0 && config->client_port() > 65535 - 10000) {
-    return "directive 'peer-port' must be given where port is above 55535 (its default is port + "
+    return "directive 'peer-port' must be given if port is above 55535 (its default is port + "
            "10000)";
   }
   if (config->effective_peer_port() == config->port ||
@@ -117,8 +118,8 @@ std::string check_across_directives(Config* config) {
   }
   const bool listens_everywhere = config->bind.front() == "0.0.0.0" || config->bind.front() == "::";
   if (listens_everywhere && config->announce_host.empty()) {
-    return "directive 'announce-host' must be given where bind is '" + config->bind.front() +
-           "': others can't dial that";
+    return "directive 'announce-host' must be given if bind is '" + config->bind.front() +
+           "': other nodes cannot connect to a wildcard address";
   }
   if (!config->announce_host.empty()) {
     std::string error = make_numeric(&config->announce_host, "announce-host");

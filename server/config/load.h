@@ -11,15 +11,17 @@ namespace kindred {
 enum class StartAction { kRun, kShowHelp, kShowVersion, kShowDirectivesPage };
 
 struct [[nodiscard]] LoadedConfig {
-  std::string error;  // one line; empty: `config` is good
+  std::string error;  // A one-line error message, or empty if `config` is valid.
   StartAction action = StartAction::kRun;
   Config config;
 };
 
-/// `[FILE.conf] [--directive value ...]`; flags win. Reads the file and resolves host names.
+/// Parses the command line `[FILE.conf] [--directive value ...]`, reads the file and resolves host
+/// names. Flags override the file.
 LoadedConfig load_config(const std::vector<std::string>& arguments);
 
-/// The text of a file alone, without the checks that need the whole; `file` is for errors.
+/// Applies the text of a configuration file without checking constraints between directives. `file`
+/// is used only in error messages.
 [[nodiscard]] std::string apply_config_text(const std::string& file, std::string_view text,
                                             Config* config);
 

@@ -11,15 +11,15 @@ namespace kindred {
 
 namespace {
 
-/// A group without a limit says "max" (version 2) or a number beyond any machine (version 1).
+/// Reads a cgroup memory limit. An unlimited cgroup reports "max" (v2) or a huge number (v1).
 uint64_t limit_in(const std::filesystem::path& file) {
   std::ifstream stream(file);
   uint64_t bytes = 0;
   return stream >> bytes ? bytes : UINT64_MAX;
 }
 
-/// The least limit from the group up. In a container the path may be that of the host, where only
-/// the top is to be seen: it is the container's own group then.
+/// Returns the lowest limit of the cgroup and its ancestors. In a container, `group` may be a host
+/// path that is not visible. The top directory is then the container's own cgroup.
 uint64_t least_limit(const std::filesystem::path& top, std::string_view group,
                      const char* file_name) {
   uint64_t least = limit_in(top / file_name);
@@ -38,7 +38,7 @@ uint64_t usable_memory_bytes(const std::filesystem::path& root) {
                     static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
   const std::filesystem::path groups = root / "sys/fs/cgroup";
   std::ifstream stream(root / "proc/self/cgroup");
-  std::string line;  // "0::/path" or "4:memory:/path"
+  std::string line;  // Lines look like "0::/path" or "4:memory:/path".
   while (std::getline(stream, line)) {
     const size_t first = line.find(':');
     const size_t second = line.find(':', first + 1);

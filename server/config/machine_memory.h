@@ -7,10 +7,10 @@
 
 namespace kindred {
 
-/// How much memory this process may use: the machine's, or less where its control group, or one
-/// above it, is limited to that. `root` is where /proc and /sys lie.
+/// Returns the memory available to this process: the machine's RAM, or the lowest limit of its
+/// cgroup and the cgroup's ancestors. `root` is the directory that contains proc/ and sys/.
 uint64_t usable_memory_bytes(const std::filesystem::path& root = "/");
-/// What maxmemory-clients comes to on this machine; 0: no limit.
+/// Returns maxmemory-clients in bytes for this machine, or 0 for no limit.
 uint64_t client_bytes_max(const Config& config);
 
 }  // namespace kindred

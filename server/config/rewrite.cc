@@ -18,7 +18,7 @@ bool is_plain(std::string_view word) {
   return !word.empty() && word.find_first_of(" \t\r\n\"'\\#") == std::string_view::npos;
 }
 
-/// A word that the parser of the file reads as `text`.
+/// Quotes `text` if necessary, so that the configuration parser reads it as one word.
 std::string quoted_word(std::string_view text) {
   if (is_plain(text)) {
     return std::string(text);
@@ -38,7 +38,8 @@ std::string quoted_word(std::string_view text) {
   return out + "\"";
 }
 
-/// What is told of a directive to nobody is written all the same, or it would be lost.
+/// Returns the value to write. tls-key-file-pass has no printer because CONFIG GET hides it, but it
+/// must still be saved.
 std::string value_of(const Directive& directive, const Config& config) {
   return directive.print != nullptr ? directive.print(config) : config.tls_key_file_pass;
 }
@@ -59,7 +60,7 @@ std::vector<std::string_view> lines_of(std::string_view text) {
   return lines;
 }
 
-/// The directive that a line gives; null where it gives none.
+/// Returns the directive that a line sets, resolving aliases, or null if it sets none.
 const Directive* directive_in(std::string_view line) {
   const size_t begin = line.find_first_not_of(" \t\r");
   if (begin == std::string_view::npos || line[begin] == '#') {
@@ -79,7 +80,7 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
   if (!wrong.empty()) {
     return wrong;
   }
-  std::map<std::string_view, std::string> changed;  // by name, the new line
+  std::map<std::string_view, std::string> changed;  // Maps directive names to their new lines.
   for (const Directive& directive : directives()) {
     if (directive.settable_at_runtime && directive.alias_of.empty() &&
         value_of(directive, config) != value_of(directive, as_written)) {

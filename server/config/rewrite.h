@@ -7,10 +7,10 @@
 
 namespace kindred {
 
-/// CONFIG REWRITE: a configuration file's text, changed to say what `config` says wherever CONFIG
-/// SET may have changed it. Comments, order and every line that is still true stay as they are;
-/// what the text does not name goes to its end. Other directives stay as the text has them. Returns
-/// what is wrong with the text as it is; empty: `*rewritten` is set.
+/// Implements CONFIG REWRITE. Updates the runtime-settable directives in `text` to match `config`
+/// and stores the result in `*rewritten`. Comments, line order and all other lines are preserved,
+/// and new directives are appended. Returns an error if `text` cannot be parsed, otherwise an empty
+/// string.
 [[nodiscard]] std::string rewrite_config(const std::string& file, std::string_view text,
                                          const Config& config, std::string* rewritten);
 

@@ -9,12 +9,13 @@
 
 namespace kindred {
 
-/// A decimal number, nothing else.
+/// Parses an unsigned decimal number with no surrounding characters.
 std::optional<uint64_t> parse_number(std::string_view text);
-/// "512mb", "1gb", "64k", "100": k, m, g are powers of 1000, kb, mb, gb of 1024, as in redis.conf.
+/// Parses a size such as "512mb", "64k" or "100". As in redis.conf, k, m and g are powers of 1000,
+/// while kb, mb and gb are powers of 1024.
 std::optional<uint64_t> parse_memory_size(std::string_view text);
 std::optional<bool> parse_yes_no(std::string_view text);
-/// "HOST:PORT", "[v6]:PORT".
+/// Parses "HOST:PORT" or "[IPv6]:PORT".
 std::optional<SeedAddress> parse_seed(std::string_view text);
 std::string to_text(const SeedAddress& seed);
 

@@ -17,15 +17,15 @@
 
 namespace kindred {
 
-/// By BackgroundWork.
+/// The names used in INFO and metric labels, indexed by BackgroundWork.
 inline constexpr std::string_view kBackgroundWorkNames[kBackgroundWorks] = {
     "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
 
-/// Of the live keys of which the node holds a copy.
+/// Statistics about the live keys stored on this node.
 struct KeyFigures {
   uint64_t keys = 0;
   uint64_t expiring = 0;
-  uint64_t time_left_ms = 0;  // of those, added up
+  uint64_t time_left_ms = 0;  // The sum of the TTLs of all expiring keys.
 
   void add(const KeyFigures& other) {
     keys += other.keys;
@@ -34,7 +34,7 @@ struct KeyFigures {
   }
 };
 
-/// What one worker counts, taken on its thread; sums over the workers are the node's.
+/// One worker's metrics, collected on its thread. The node reports the sum over all workers.
 struct WorkerFigures {
   SessionStats sessions;
   ShardMetrics shard;
@@ -42,25 +42,25 @@ struct WorkerFigures {
   HintCounts hint_counts;
   uint64_t hints_pending = 0;
   uint64_t clients = 0;
-  uint64_t waiting_clients = 0;  // for keys
+  uint64_t waiting_clients = 0;  // Clients blocked on keys, for example in BLPOP.
   uint64_t operations_in_flight = 0;
-  std::array<KeyFigures, kDatabases> databases{};  // by number
+  std::array<KeyFigures, kDatabases> databases{};  // Indexed by database number.
   uint64_t expired_keys = 0;
   uint64_t lua_bytes = 0;
-  uint64_t input_bytes_max = 0;  // of one client, now
+  uint64_t input_bytes_max = 0;  // The largest current input buffer of any client.
   uint64_t output_bytes_max = 0;
   Tracking::Figures tracking;
   LiveCount::SiblingHistogram by_siblings{};
   LiveCount::SiblingHistogram by_clock{};
-  ActorId actor = 0;  // of the first partition held
+  ActorId actor = 0;  // The actor ID of the first partition that this worker stores.
   uint64_t filling_copies = 0;
   uint64_t whole_copies = 0;
   uint64_t tree_bytes = 0;
   uint64_t failed_writes = 0;
   uint64_t dropped_messages = 0;
   plugins::EngineStats engine;
-  /// Hashes of the names that clients listen to, in order, by ListenKind: workers may have the
-  /// same.
+  /// Sorted hashes of the subscribed channels and patterns, indexed by ListenKind. They let the
+  /// node count a channel once even if several workers have subscribers to it.
   std::array<std::vector<uint64_t>, static_cast<size_t>(ListenKind::kCount)> listened;
 
   size_t listened_count(ListenKind kind) const {
@@ -76,16 +76,16 @@ struct WorkerFigures {
   void add(const WorkerFigures& other);
 };
 
-/// Of SAVE and BGSAVE.
+/// Statistics about SAVE and BGSAVE.
 struct SaveFigures {
-  uint64_t begun_us = 0;     // of the one under way; 0: there is none
-  uint64_t last_save_s = 0;  // unix seconds; the node's start where there was none
-  uint64_t last_took_s = 0;  // meaningful where count > 0 or last_failed
-  uint64_t count = 0;        // that succeeded
+  uint64_t begun_us = 0;  // The start time of the running save, or 0 if none is running.
+  uint64_t last_save_s = 0;  // The Unix time of the last save, or of startup if there was none.
+  uint64_t last_took_s = 0;  // Valid only if `count` > 0 or `last_failed` is set.
+  uint64_t count = 0;  // The number of successful saves.
   bool last_failed = false;
 };
 
-/// What INFO tells of.
+/// A snapshot of the node's metrics, as reported by INFO.
 struct NodeFigures {
   WorkerFigures sum;
   PeerLinkMetrics links;
@@ -93,7 +93,7 @@ struct NodeFigures {
   SwimMetrics swim;
   std::string version;
   std::string node_name;
-  std::string reap_held_up_by;  // a member's name; empty: nobody does
+  std::string reap_held_up_by;  // The name of a member that is blocking tombstone cleanup, if any.
   std::string engine;
   std::string durability;
   uint64_t node_id = 0;
@@ -106,14 +106,14 @@ struct NodeFigures {
   uint32_t clock_error_ms = 0;
   uint64_t membership_rejected = 0;
   uint64_t uptime_s = 0;
-  uint64_t startup_bytes = 0;  // in use before the first client came
+  uint64_t startup_bytes = 0;  // The memory in use before the first client connected.
   uint64_t unix_ms = 0;
   uint64_t maxclients = 0;
-  uint64_t scripts = 0;  // that the node knows
+  uint64_t scripts = 0;  // The number of cached scripts.
   uint64_t functions = 0;
-  uint64_t libraries = 0;         // that these are of
-  uint64_t client_bytes = 0;      // buffers of all clients
-  uint64_t client_bytes_max = 0;  // 0: no limit
+  uint64_t libraries = 0;  // The number of function libraries.
+  uint64_t client_bytes = 0;  // The total size of all client buffers.
+  uint64_t client_bytes_max = 0;  // 0 means no limit.
   uint64_t rejected_connections = 0;
   uint64_t inventory_damaged = 0;
   uint16_t port = 0;
@@ -121,13 +121,14 @@ struct NodeFigures {
   std::string config_file;
   bool loading = false;
   StorageTrouble storage_trouble = StorageTrouble::kNone;
-  std::string storage_error;  // the engine's words
+  std::string storage_error;  // The storage engine's error message.
   SaveFigures saves;
-  uint64_t save_runs_s = 0;  // how long the one under way has
+  uint64_t save_runs_s = 0;  // The elapsed time of the running save.
 };
 
-/// INFO's text for the sections asked for ("all", "default", "everything", or names); none: the
-/// default ones. Source: the INFO page of Redis's command reference.
+/// Returns the INFO text for `sections`, which holds section names, "all", "default" or
+/// "everything". An empty list selects the default sections.
+/// Source: the INFO page of Redis's command reference.
 std::string info_text(const NodeFigures& figures, const std::vector<std::string>& sections);
 
 }  // namespace kindred

@@ -4,15 +4,15 @@
 
 namespace kindred {
 
-/// Gossip that a node sent and received, in frames with their headers, and how much a second of
-/// late. One thread.
+/// Counts the gossip messages and bytes, including frame headers, that a node sends and receives,
+/// and tracks the recent send rate. This class is not thread-safe.
 class GossipCount {
  public:
   struct Sum {
     uint64_t messages = 0;
     uint64_t bytes = 0;
   };
-  /// Of the last whole span of so long; shorter ones would show single probes.
+  /// The window over which the rate is averaged. Single probes would distort a shorter window.
   static constexpr uint64_t kSpanUs = 5'000'000;
 
   void sent(uint64_t bytes) {
@@ -23,7 +23,7 @@ class GossipCount {
     ++received_.messages;
     received_.bytes += bytes;
   }
-  /// Call a few times a second.
+  /// Updates the send rate. Call this a few times per second.
   void sample(uint64_t now_us) {
     const uint64_t passed_us = now_us - sampled_us_;
     if (sampled_us_ != 0 && passed_us < kSpanUs) {

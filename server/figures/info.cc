@@ -55,7 +55,7 @@ std::string kilobytes(uint64_t bytes) {
   return ratio(bytes, 1024);
 }
 
-/// Two lines: how much more `outer` is than `inner`.
+/// Writes two INFO fields: the ratio and the difference between `outer` and `inner`.
 void overhead_lines(std::string* out, const std::string& name, uint64_t outer, uint64_t inner) {
   line(out, name + "_ratio", ratio(outer, inner));
   line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
@@ -160,7 +160,8 @@ void persistence_section(const NodeFigures& figures, std::string* out) {
   line(out, "async_loading", uint64_t{0});
   const SaveFigures& saves = figures.saves;
   const bool any_saved = saves.count > 0 || saves.last_failed;
-  line(out, "rdb_changes_since_last_save", uint64_t{0});  // none would be lost without one
+  // This is always 0 because durability does not depend on snapshots.
+  line(out, "rdb_changes_since_last_save", uint64_t{0});
   line(out, "rdb_bgsave_in_progress", uint64_t{saves.begun_us != 0});
   line(out, "rdb_last_save_time", saves.last_save_s);
   line(out, "rdb_last_bgsave_status", saves.last_failed ? "err" : "ok");

@@ -8,17 +8,16 @@
 
 namespace kindred {
 
-/// Small blocks from malloc that one thread has freed, kept for its next allocations. glibc keeps
-/// seven of each size, and a batch of requests frees hundreds at once; the others it joins, and
-/// cuts apart again for the next batch. The server's `new` and `delete` use the cache of their
-/// thread.
+/// A per-thread cache of small freed malloc blocks, used by the server's `new` and `delete`. glibc
+/// caches only seven blocks of each size, but a batch of requests frees hundreds at once. Without
+/// this cache, glibc would coalesce the rest and split them again for the next batch.
 class BlockCache {
  public:
   static constexpr size_t kBlockBytesMax = 4096;
   static constexpr size_t kBytesOfSizeMax = size_t{192} << 10;
   static constexpr size_t kBytesMax = size_t{1} << 20;
 
-  /// It is this thread's as long as it lives.
+  /// Installs this object as the calling thread's cache until it is destroyed.
   BlockCache() : outer_(std::exchange(current, this)) {}
   ~BlockCache() {
     current = outer_;
@@ -27,10 +26,10 @@ class BlockCache {
   BlockCache(const BlockCache&) = delete;
   BlockCache& operator=(const BlockCache&) = delete;
 
-  /// Null where the thread has none.
+  /// Returns the calling thread's cache, or null if it has none.
   static BlockCache* of_thread() { return current; }
 
-  /// A block of at least so many bytes, to be freed like any other; null where none is kept.
+  /// Returns a cached malloc block of at least `bytes`, or null if there is none of that size.
   [[nodiscard]] void* take(size_t bytes) {
     if (bytes > kBlockBytesMax) {
       return nullptr;
@@ -46,7 +45,8 @@ class BlockCache {
     return std::exchange(blocks.first, blocks.first->next);
   }
 
-  /// `usable_bytes`: by malloc_usable_size(). False: it is not kept, and the caller frees it.
+  /// Offers a block to the cache. `usable_bytes` comes from malloc_usable_size(). Returns false if
+  /// the block was not cached, in which case the caller must free it.
   [[nodiscard]] bool keep(void* block, size_t usable_bytes) {
     if (usable_bytes < kSmallestBytes || usable_bytes > kBlockBytesMax) {
       return false;
@@ -57,7 +57,7 @@ class BlockCache {
       return false;
     }
     if (bytes_ + bytes_of(size) > kBytesMax) {
-      clear();  // sizes that are not used any more must not keep the others out
+      clear();  // Otherwise block sizes that are no longer used would fill the cache forever.
     }
     blocks.bytes += bytes_of(size);
     bytes_ += bytes_of(size);
@@ -68,7 +68,7 @@ class BlockCache {
   size_t bytes() const { return bytes_; }
 
  private:
-  // glibc's sizes. With those of another allocator fewer blocks are used again.
+  // These constants match glibc's size classes. With another allocator, fewer blocks are reused.
   static constexpr size_t kSmallestBytes = 24;
   static constexpr size_t kGrainBytes = 16;
   static constexpr size_t bytes_of(size_t size) { return kSmallestBytes + size * kGrainBytes; }

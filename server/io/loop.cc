@@ -14,7 +14,8 @@ namespace kindred {
 
 namespace {
 
-// libuv's set-up calls fail only for want of memory or descriptors at start, or by misuse.
+// Aborts if a libuv setup call failed. These calls fail only through misuse, or if memory or file
+// descriptors run out at startup.
 void must(int result, const char* what) {
   if (result < 0) {
     std::fprintf(stderr, "%s: %s\n", what, uv_strerror(result));
@@ -22,7 +23,7 @@ void must(int result, const char* what) {
   }
 }
 
-// A handle's memory lives until libuv has closed it, longer than its owner.
+// Closes a handle and frees it once libuv is done with it, which is after its owner is destroyed.
 template <typename Handle, typename Raw>
 void close_and_delete(Handle* handle, Raw* raw) {
   handle->callback = nullptr;
@@ -31,7 +32,7 @@ void close_and_delete(Handle* handle, Raw* raw) {
            [](uv_handle_t* closed) { delete static_cast<Handle*>(closed->data); });
 }
 
-// The callback may destroy the handle's owner; the function itself is kept until it has returned.
+// Runs a handle's callback and keeps it alive meanwhile, because it may destroy the handle's owner.
 template <typename Handle>
 void call_back(void* handle) {
   const auto keep = static_cast<Handle*>(handle)->callback;
@@ -51,7 +52,7 @@ Loop::Loop() : loop_(std::make_unique<uv_loop_t>()) {
 }
 
 Loop::~Loop() {
-  // Lets handles that are being closed end; a stop() that came too late ends the first period.
+  // Wait for closing handles. A pending stop() can end the first run early, so repeat if necessary.
   while (uv_run(loop_.get(), UV_RUN_DEFAULT) != 0) {
   }
   must(uv_loop_close(loop_.get()), "uv_loop_close");
@@ -79,7 +80,7 @@ uint64_t Loop::unix_ms() {
 struct TurnEnd::Handles {
   uv_prepare_t prepare;
   uv_check_t check;
-  uv_idle_t idle;  // while it is active, the loop does not wait
+  uv_idle_t idle;  // While this handle is active, the loop polls without blocking.
   std::function<void()> callback;
   bool naps = false;
   int open = 3;
@@ -89,7 +90,8 @@ struct TurnEnd::Handles {
       callback();
     }
     if (naps) {
-      std::this_thread::sleep_for(std::chrono::microseconds(5));  // the kernel's slack adds 50
+      // The kernel's timer slack adds about 50 microseconds.
+      std::this_thread::sleep_for(std::chrono::microseconds(5));
       must(uv_idle_start(&idle, [](uv_idle_t*) {}), "uv_idle_start");
     }
   }
@@ -151,7 +153,8 @@ Timer::~Timer() {
 }
 
 void Timer::start(uint64_t delay_ms, uint64_t repeat_ms) {
-  // libuv counts from when the turn began; without this a timer set late in a turn fires early.
+  // libuv measures from the start of the loop iteration. Refresh its clock, or a timer set late in
+  // an iteration would fire early.
   uv_update_time(handle_->raw.loop);
   must(uv_timer_start(
            &handle_->raw, [](uv_timer_t* timer) { call_back<Handle>(timer->data); }, delay_ms,

@@ -8,9 +8,10 @@ struct uv_loop_s;
 
 namespace kindred {
 
-/// One event loop, driven by the thread that calls run(). Everything in server/io belongs to the
-/// loop it was made for: it is made, used and destroyed on the loop's thread (Wakeup::wake apart)
-/// and before the loop. Callbacks may destroy the object that called them. They must not throw.
+/// An event loop, driven by the thread that calls run(). Every object in server/io belongs to one
+/// loop. It must be created, used and destroyed on that loop's thread (except for Wakeup::wake),
+/// and destroyed before the loop. A callback may destroy the object that called it, but must not
+/// throw.
 class Loop {
  public:
   Loop();
@@ -18,14 +19,14 @@ class Loop {
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
 
-  /// Until stop(). May be called again.
+  /// Runs the loop until stop() is called. The loop can be run again afterwards.
   void run();
-  /// run() returns after the current turn. On the loop's thread.
+  /// Makes run() return after the current iteration. Call this on the loop's thread.
   void stop();
 
-  /// Monotonic microseconds, read now.
+  /// Returns the current monotonic time in microseconds.
   static uint64_t mono_us();
-  /// Unix milliseconds of this machine's clock, read now.
+  /// Returns this machine's current wall-clock time in Unix milliseconds.
   static uint64_t unix_ms();
 
   uv_loop_s* raw() { return loop_.get(); }
@@ -34,8 +35,8 @@ class Loop {
   std::unique_ptr<uv_loop_s> loop_;
 };
 
-/// Calls back once before the loop waits and once after it woke and served its sockets: what one
-/// turn has gathered is sent from here.
+/// Runs a callback twice per event loop iteration: before the loop waits, and after it has handled
+/// socket events. The callback is the place to flush output that was buffered during the iteration.
 class TurnEnd {
  public:
   TurnEnd(Loop& loop, std::function<void()> callback);
@@ -43,8 +44,8 @@ class TurnEnd {
   TurnEnd(const TurnEnd&) = delete;
   TurnEnd& operator=(const TurnEnd&) = delete;
 
-  /// From the callback. In place of its next wait the loop sleeps for some 60 microseconds, from
-  /// which nothing wakes it. Then it serves what has come, and calls back.
+  /// Replaces the loop's next wait with an uninterruptible sleep of about 60 microseconds. The loop
+  /// then handles pending events and runs the callback again. Call this only from the callback.
   void nap();
 
  private:
@@ -59,8 +60,8 @@ class Timer {
   Timer(const Timer&) = delete;
   Timer& operator=(const Timer&) = delete;
 
-  /// Fires once after `delay_ms`, then every `repeat_ms` where that is not 0. Replaces what was
-  /// set.
+  /// Fires after `delay_ms`, and then every `repeat_ms` unless that is 0. Replaces any earlier
+  /// schedule.
   void start(uint64_t delay_ms, uint64_t repeat_ms = 0);
   void stop();
   bool active() const;
@@ -70,7 +71,7 @@ class Timer {
   Handle* handle_;
 };
 
-/// Wakes a loop from another thread. Wakes that come before the callback ran are one.
+/// Wakes a loop from another thread. Several wakeups may be coalesced into one callback.
 class Wakeup {
  public:
   Wakeup(Loop& loop, std::function<void()> callback);
@@ -78,7 +79,7 @@ class Wakeup {
   Wakeup(const Wakeup&) = delete;
   Wakeup& operator=(const Wakeup&) = delete;
 
-  /// Any thread, until the destructor begins.
+  /// May be called from any thread, but not once destruction has begun.
   void wake();
 
  private:
@@ -98,7 +99,7 @@ class SignalWatcher {
   Handle* handle_;
 };
 
-/// A write to a closed socket shall be an error value. For the whole process.
+/// Ignores SIGPIPE for the whole process, so that writing to a closed socket returns an error.
 void ignore_broken_pipes();
 
 }  // namespace kindred

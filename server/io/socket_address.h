@@ -6,7 +6,7 @@
 
 namespace kindred {
 
-/// False where the host is not numeric.
+/// Converts an address to a sockaddr. Returns false if the host is not a numeric IP address.
 [[nodiscard]] bool to_sockaddr(const SocketAddress& address, sockaddr_storage* out);
 SocketAddress from_sockaddr(const sockaddr_storage& address);
 

@@ -19,13 +19,14 @@ namespace kindred {
 
 namespace {
 
-/// Then it is other connections' turn.
+/// Limits consecutive reads from one socket, so that other connections are not starved.
 constexpr int kReadsAtOnceMax = 32;
 constexpr unsigned kUnansweredMsMax = 3000;
-/// Of a connection that held back more, the memory is given back.
+/// A send buffer larger than this is freed once it has been written.
 constexpr size_t kRetainedBytes = 4096;
 
-// The system would go on trying at ever longer intervals, and notice late that a cut is over.
+// Closes the connection if sent data stays unacknowledged for a few seconds. Otherwise TCP's
+// exponential backoff would delay recovery after a network partition heals.
 void give_up_soon(uv_tcp_t* raw) {
   uv_os_fd_t descriptor = -1;
   if (uv_fileno(reinterpret_cast<uv_handle_t*>(raw), &descriptor) == 0) {
@@ -40,8 +41,8 @@ struct TcpConnection::Handle {
   uv_tcp_t raw;
   uv_connect_t connect;
   uv_write_t write;
-  std::string held;               // being written by libuv
-  TcpHandler* handler = nullptr;  // null once the owner has let go or was told of the end
+  std::string held;  // The bytes that libuv is currently writing.
+  TcpHandler* handler = nullptr;  // Null after the connection was destroyed or closed() was called.
   bool connected = false;
   bool writing = false;
   bool reading = false;
@@ -59,8 +60,8 @@ struct TcpConnection::Handle {
 
   static Handle* of(const void* data) { return static_cast<Handle*>(const_cast<void*>(data)); }
 
-  // libuv gets no room, and so only tells that there is something to read. Its read() would go
-  // through the layer of files first.
+  // Gives libuv an empty buffer so that it only reports readability. Calling recv() directly is
+  // cheaper than libuv's read(), which goes through the kernel's file layer.
   static void on_room(uv_handle_t*, size_t, uv_buf_t* buffer) { *buffer = {}; }
 
   static void on_readable(uv_stream_t* raw, ssize_t, const uv_buf_t*) {
@@ -71,7 +72,8 @@ struct TcpConnection::Handle {
     }
   }
 
-  // True: there may be more. This handle outlives a connection that the handler destroys.
+  // Reads once and returns true if more input may be available. This handle stays valid even if the
+  // handler destroys the connection.
   bool read_some() {
     if (handler == nullptr || !reading) {
       return false;
@@ -97,7 +99,8 @@ struct TcpConnection::Handle {
     return false;
   }
 
-  // The handler may have destroyed the connection where this is true.
+  // Handles the end of input, and returns false if the connection must be closed. If this returns
+  // true, the handler may already have destroyed the connection.
   bool goes_on_without_input() {
     if (broken || handler == nullptr) {
       return false;
@@ -135,17 +138,17 @@ struct TcpConnection::Handle {
   }
 
   void start_reading() {
-    // Where the input has ended, only an error is left to be read.
+    // After the end of input, reading resumes only to report a broken connection.
     if (!reading && connected && handler != nullptr && (!input_ended || broken)) {
       reading = uv_read_start(stream(), on_room, on_readable) == 0;
     }
   }
 
-  // A closed() from within send() would reach an owner in the middle of its own work.
+  // Marks the connection as broken and defers closed(), so that send() never re-enters its caller.
   void break_later() {
     broken = true;
     shutdown_socket(SHUT_RDWR);
-    start_reading();  // the end shows up as a read
+    start_reading();  // The next read reports the closure.
   }
 
   void shutdown_socket(int ways) const {
@@ -155,7 +158,7 @@ struct TcpConnection::Handle {
     }
   }
 
-  /// Negative: it is closed.
+  /// Returns the socket's file descriptor, or -1 if it is closed.
   int descriptor() const {
     uv_os_fd_t found = -1;
     return uv_fileno(reinterpret_cast<const uv_handle_t*>(&raw), &found) == 0 ? found : -1;
@@ -195,7 +198,7 @@ std::unique_ptr<TcpConnection> TcpConnection::dial(Loop& loop, const std::string
   handle->connect.data = handle;
   std::unique_ptr<TcpConnection> connection(new TcpConnection(handle));
   int result = 0;
-  // Between families there is nothing to bind to; the system picks.
+  // If the address families differ, let the system choose the source address.
   if (from.ss_family == to.ss_family) {
     result = uv_tcp_bind(&handle->raw, reinterpret_cast<const sockaddr*>(&from), 0);
   }
@@ -240,8 +243,8 @@ size_t TcpConnection::send(std::string_view bytes) {
   if (!handle.connected || handle.writing || bytes.empty()) {
     return 0;
   }
-  // libuv holds nothing of this connection now. Its write() would go through the layer of files
-  // first.
+  // libuv has no pending write, so it is safe to call send() directly. That is cheaper than libuv's
+  // write(), which goes through the kernel's file layer.
   const ssize_t written = ::send(handle.descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
   if (written < 0 && errno != EAGAIN && errno != EINTR && errno != ENOBUFS) {
     handle.break_later();

@@ -18,32 +18,34 @@ struct SocketAddress {
   uint16_t port = 0;
 };
 
-/// "127.0.0.1:7001", "[::1]:7001".
+/// Formats an address as "127.0.0.1:7001" or "[::1]:7001".
 std::string to_text(const SocketAddress& address);
-/// The numeric form of a host name, by the system's resolver (blocks); empty where there is none.
+/// Resolves a host name to a numeric address, or returns an empty string on failure. This call
+/// blocks.
 std::string resolve_host(const std::string& host);
-/// Of IPv4 addresses also those that an IPv6 socket shows (::ffff:127.0.0.1).
+/// Returns whether an address is a loopback address, including IPv4-mapped ones (::ffff:127.0.0.1).
 bool is_loopback(const std::string& numeric_host);
 
-/// What a connection tells its owner. Any of these may destroy the connection.
+/// Receives the events of a connection. Any of these callbacks may destroy the connection.
 class TcpHandler {
  public:
   virtual ~TcpHandler() = default;
-  /// An outgoing connection is there, or the TLS of one either way; reading has begun.
+  /// Called when an outgoing connection is established or a TLS handshake completes. Reading has
+  /// already started.
   virtual void connected() {}
-  /// Where the next read shall go; not empty.
+  /// Returns the buffer for the next read, which must not be empty.
   virtual std::span<char> read_room() = 0;
   virtual void received(size_t bytes) = 0;
-  /// All that send() had taken is with the kernel.
+  /// Called when all bytes accepted by send() have been written to the kernel.
   virtual void drained() = 0;
-  /// The peer has closed its sending side: nothing more is read, yet it may still take what it is
-  /// sent. False, as by default, where that is the connection's end: closed() follows at once.
+  /// Called when the peer has shut down its sending side. Return true to keep sending to it. If
+  /// this returns false, closed() is called immediately.
   virtual bool input_ended() { return false; }
-  /// The peer closed, or an error; nothing else is called afterwards.
+  /// Called when the peer closes the connection or an error occurs. No further callbacks follow.
   virtual void closed(std::string_view reason) = 0;
 };
 
-/// A connection, whatever it runs over. The destructor closes it.
+/// A TCP or TLS connection. The destructor closes it.
 class Connection {
  public:
   virtual ~Connection() = default;
@@ -51,33 +53,34 @@ class Connection {
   virtual void start_reading() = 0;
   virtual void stop_reading() = 0;
 
-  /// Sends what can be sent now and holds a bounded part of the rest. Returns how many bytes it
-  /// took; when fewer than given, go on at drained(). Takes nothing while draining() or before
-  /// connected(). A broken connection takes everything; closed() follows in a later turn.
+  /// Sends as much as possible, buffers a bounded part of the rest, and returns the number of bytes
+  /// accepted. After a partial result, continue from drained(). Accepts nothing while draining() or
+  /// before connected(). A broken connection discards all bytes and calls closed() in a later event
+  /// loop iteration.
   [[nodiscard]] virtual size_t send(std::string_view bytes) = 0;
   virtual bool draining() const = 0;
-  /// Of what send() took, how much has not arrived at the peer's system yet.
+  /// Returns the number of bytes that send() accepted but the peer has not acknowledged yet.
   virtual size_t undelivered_bytes() const = 0;
 
   virtual SocketAddress local_address() const = 0;
   virtual SocketAddress remote_address() const = 0;
 };
 
-/// One TCP connection without delay of small writes.
+/// A TCP connection with Nagle's algorithm disabled.
 class TcpConnection final : public Connection {
  public:
-  /// send() holds back no more than this beyond what the kernel takes.
+  /// The maximum number of bytes that send() buffers in addition to the kernel's socket buffer.
   static constexpr size_t kHeldBytesMax = 256 * 1024;
 
-  /// Seconds of silence after which the system asks whether the other side is there.
+  /// The default idle time in seconds before TCP keepalive probes start.
   static constexpr uint32_t kKeepaliveS = 300;
 
-  /// Takes over a connected socket; null (and the socket closed) where that fails. `handler`
-  /// outlives the connection. `keepalive_s` 0: never asks.
+  /// Takes ownership of a connected socket. On failure, closes the socket and returns null.
+  /// `handler` must outlive the connection. A `keepalive_s` of 0 disables keepalive probes.
   static std::unique_ptr<TcpConnection> adopt(Loop& loop, int socket, TcpHandler& handler,
                                               uint32_t keepalive_s = kKeepaliveS);
-  /// Connects from `local_host` to `remote`; connected() or closed() tells. Null with `error` set
-  /// where it can't begin.
+  /// Starts connecting from `local_host` to `remote` and reports the result through connected() or
+  /// closed(). Returns null and sets `error` if the attempt cannot be started.
   static std::unique_ptr<TcpConnection> dial(Loop& loop, const std::string& local_host,
                                              const SocketAddress& remote, TcpHandler& handler,
                                              std::string* error);
@@ -92,7 +95,7 @@ class TcpConnection final : public Connection {
   size_t undelivered_bytes() const override;
   SocketAddress local_address() const override;
   SocketAddress remote_address() const override;
-  /// Tells the other side that nothing more comes. Not while draining(), and nothing is sent after.
+  /// Shuts down the sending side. Do not call this while draining(), and do not send afterwards.
   void finish_sending();
 
  private:
@@ -101,11 +104,11 @@ class TcpConnection final : public Connection {
   Handle* handle_;
 };
 
-/// Listens and hands over connected sockets.
+/// Accepts TCP connections and passes their sockets to a callback.
 class TcpListener {
  public:
-  /// Port 0 picks a free one. Null with `error` set where the address can't be had. The callback
-  /// owns the socket that it gets.
+  /// Starts listening, on any free port if the port is 0. Returns null and sets `error` on failure.
+  /// `on_socket` takes ownership of each socket.
   static std::unique_ptr<TcpListener> open(Loop& loop, const SocketAddress& address,
                                            std::function<void(int)> on_socket, std::string* error);
   ~TcpListener();
@@ -121,10 +124,10 @@ class TcpListener {
   uint16_t port_;
 };
 
-/// Who is at the other end of a connected socket; an empty host where that can't be told.
+/// Returns the remote address of a connected socket. The host is empty on failure.
 SocketAddress peer_of(int socket);
 
-/// For a client that is one too many: sends what fits and closes.
+/// Rejects a connection by sending `farewell` without blocking and closing the socket.
 void refuse_socket(int socket, std::string_view farewell);
 
 }  // namespace kindred

@@ -20,7 +20,7 @@ constexpr int kAcceptsPerTurn = 64;
 struct TcpListener::Handle {
   uv_poll_t raw;
   int socket = -1;
-  int spare = -1;  // given up for a moment when descriptors run out, see refuse_one()
+  int spare = -1;  // A reserved file descriptor that refuse_one() uses when descriptors run out.
   std::function<void(int)> on_socket;
 
   void accept_ready() {
@@ -37,7 +37,8 @@ struct TcpListener::Handle {
     }
   }
 
-  // A connection that can't be accepted would make the loop spin on it.
+  // Accepts and closes one connection using the spare descriptor. Leaving the connection pending
+  // would make the event loop spin.
   void refuse_one() {
     ::close(spare);
     const int accepted = ::accept4(socket, nullptr, nullptr, SOCK_CLOEXEC);

@@ -4,7 +4,7 @@ pkg_check_modules(LUA_BITOP REQUIRED IMPORTED_TARGET lua5.1-bitop)
 find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto)
 find_package(boost_context REQUIRED CONFIG)
 
-# Lua as Redis's scripts know it; knows neither sessions nor commands.
+# The Redis-compatible Lua runtime. It does not depend on sessions or commands.
 kindred_room(kindred_lua
   CATCHING fiber.cc
   WARM call_site.cc cmsgpack.cc engine.cc json.cc matcher.cc patterns.cc random.cc redis_library.cc runner.cc script.cc

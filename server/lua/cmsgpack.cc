@@ -1,5 +1,4 @@
-// MessagePack as Redis's scripts have it.
-// Source: https://github.com/msgpack/msgpack, spec.md.
+// The cmsgpack library of Redis scripts. Source: https://github.com/msgpack/msgpack, spec.md.
 #include <algorithm>
 #include <bit>
 #include <climits>
@@ -16,14 +15,14 @@ namespace kindred {
 
 namespace {
 
-constexpr int kNestingMax = 16;  // deeper tables are nil
+constexpr int kNestingMax = 16;  // Tables nested deeper than this are encoded as nil.
 
-/// Writes into the engine's scratch buffer, so that an error of Lua's leaves nothing behind.
+/// Encodes Lua values into the engine's scratch buffer, so that a Lua error cannot leak memory.
 class Packer {
  public:
   explicit Packer(lua_State* lua) : lua_(lua), engine_(ScriptEngine::of(lua)) {}
 
-  /// Takes the value on top.
+  /// Encodes and pops the value on top of the stack.
   void pack(int level) {
     luaL_checkstack(lua_, 5, "in function mp_encode_lua_type");
     const int type = lua_type(lua_, -1);
@@ -53,7 +52,7 @@ class Packer {
     const char one = static_cast<char>(byte);
     append({&one, 1});
   }
-  /// The first byte, then the lowest bytes of `number`, the highest of them first.
+  /// Writes the marker `first`, followed by the low `bytes` bytes of `number` in big-endian order.
   void put_sized(int first, uint64_t number, unsigned bytes) {
     put(first);
     for (unsigned shift = bytes * CHAR_BIT; shift > 0; shift -= CHAR_BIT) {
@@ -147,7 +146,7 @@ class Packer {
     }
   }
 
-  /// Whether the keys are the numbers from 1 on.
+  /// Returns whether the table's keys are exactly the integers 1 to n.
   bool is_array() {
     int highest = 0;
     int count = 0;
@@ -246,7 +245,7 @@ class Unpacker {
       case 0xce:
         return unpack_integer<uint32_t>();
       case 0xcf:
-        return unpack_integer<int64_t>();  // as Redis
+        return unpack_integer<int64_t>();  // Redis also decodes uint64 as signed.
       case 0xd0:
         return unpack_integer<int8_t>();
       case 0xd1:
@@ -297,7 +296,7 @@ class Unpacker {
     --depth_;
   }
 
-  /// Lua's stack has room for some thousand levels, and so has this one's.
+  /// Limits the nesting depth, so that neither the Lua stack nor the C stack overflows.
   void enter() {
     constexpr int kDepthMax = 2000;
     if (++depth_ > kDepthMax) {
@@ -310,7 +309,8 @@ class Unpacker {
   int depth_ = 0;
 };
 
-/// With a limit or an offset, where to go on comes before the values.
+/// Decodes values. If a limit or offset is given, the first result is the offset at which to
+/// continue.
 int unpack_from(lua_State* lua, lua_Integer limit, lua_Integer offset) {
   size_t size = 0;
   const char* bytes = luaL_checklstring(lua, 1, &size);

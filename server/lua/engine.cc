@@ -14,11 +14,11 @@ namespace kindred {
 namespace {
 
 constexpr size_t kRunnersMax = 1000;
-/// More are compiled anew.
+/// The cache of compiled scripts is cleared when it reaches this many entries.
 constexpr size_t kFactoriesMax = 2000;
-/// Of Lua's memory, most of which is for scripts that run.
+/// The share of the Lua heap for compiled scripts. The rest is left for running scripts.
 constexpr size_t kFactoryBytesMax = size_t{64} << 20;
-/// As Redis, so that garbage never piles up to one long pause.
+/// As in Redis, an incremental collection runs after this many scripts, which avoids long pauses.
 constexpr unsigned kRunsPerCollection = 50;
 
 constexpr const char* kChunkName = "@user_script";
@@ -32,7 +32,8 @@ int load(lua_State* lua, std::string_view code) {
 ScriptEngine::ScriptEngine(Log log) : log_(std::move(log)) {
   lua_ = lua_newstate(&ScriptEngine::allocate, this);
   for (const char* name : {kChunkName, kLibraryChunk}) {
-    lua_pushstring(lua_, name);  // Lua's parser doesn't keep it from its collector
+    // Anchor the chunk name, because Lua's parser does not protect it from garbage collection.
+    lua_pushstring(lua_, name);
     luaL_ref(lua_, LUA_REGISTRYINDEX);
   }
   sandbox_ = std::make_unique<Sandbox>(lua_);
@@ -49,7 +50,7 @@ ScriptEngine& ScriptEngine::of(lua_State* lua) {
   return *static_cast<ScriptEngine*>(self);
 }
 
-/// Refuses only what a running script asks for: there an error of Lua's is caught.
+/// Enforces the memory limit only while a script runs, because only then is the Lua error caught.
 void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t new_size) {
   auto& engine = *static_cast<ScriptEngine*>(self);
   if (new_size == 0) {
@@ -78,7 +79,8 @@ bool ScriptEngine::compile(const Script& script, std::string* error) {
     *error = "user_script:1: unexpected symbol near '<\\27>'";
     return false;
   }
-  lua_gc(lua_, LUA_GCSTOP, 0);  // so that the difference tells what the script takes, at most
+  // Pause the collector, so that the heap growth is an upper bound on the script's size.
+  lua_gc(lua_, LUA_GCSTOP, 0);
   const size_t bytes_before = memory_bytes_;
   const bool is_loaded = load_factory(code);
   const size_t bytes = memory_bytes_ - bytes_before;
@@ -90,7 +92,7 @@ bool ScriptEngine::compile(const Script& script, std::string* error) {
   }
   if (bytes > kFactoryBytesMax) {
     lua_pop(lua_, 1);
-    *error = "it takes too much memory";
+    *error = "the compiled script takes too much memory (over 64 MB)";
     return false;
   }
   if (factories_.size() == kFactoriesMax || factory_bytes_ + bytes > kFactoryBytesMax) {
@@ -101,9 +103,10 @@ bool ScriptEngine::compile(const Script& script, std::string* error) {
   return true;
 }
 
-/// Pushes it, or Lua's words for why there is none.
+/// Pushes the script's factory. On failure, pushes Lua's error message and returns false.
 bool ScriptEngine::load_factory(std::string_view code) {
-  // By itself first: its flaws are told as they are, and it can't end the function around it.
+  // Compile the script unwrapped first. That gives accurate syntax errors, and ensures that the
+  // script cannot close the wrapper function.
   if (load(lua_, code) != 0) {
     return false;
   }
@@ -113,7 +116,7 @@ bool ScriptEngine::load_factory(std::string_view code) {
     return true;
   }
   lua_pop(lua_, 1);
-  return load(lua_, "return function(...) " + body) == 0;  // it looks at its arguments
+  return load(lua_, "return function(...) " + body) == 0;  // The script uses `...`.
 }
 
 void ScriptEngine::forget_compiled() {
@@ -124,7 +127,7 @@ void ScriptEngine::forget_compiled() {
   factory_bytes_ = 0;
 }
 
-/// Those in use forget them when they are deleted or replaced.
+/// Runners that are in use keep their libraries.
 void ScriptEngine::forget_libraries() {
   for (const std::unique_ptr<ScriptRunner>& runner : runners_) {
     if (!runner->is_in_use_) {
@@ -135,8 +138,8 @@ void ScriptEngine::forget_libraries() {
 
 void ScriptEngine::push_factory(const Script& script) {
   std::string error;
-  // Only memory can lack the second time.
-  require(compile(script, &error), "a script that was compiled compiles again");
+  // Recompiling can fail only if memory runs out.
+  require(compile(script, &error), "a previously compiled script must compile again");
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, factories_.at(script.sha));
 }
 
@@ -153,7 +156,8 @@ void ScriptEngine::clean(ScriptRunner& runner) {
   collect_garbage();
 }
 
-/// All at once takes the longer the more is alive, so it has a small share of the time at most.
+/// A full collection takes time proportional to the live data, so it is limited to about a tenth of
+/// the worker's time.
 void ScriptEngine::collect_garbage() {
   const auto begin = std::chrono::steady_clock::now();
   if (memory_bytes_ > memory_bytes_max() / 2 && begin >= may_collect_) {

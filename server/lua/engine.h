@@ -18,10 +18,11 @@ namespace kindred {
 class Sandbox;
 class ScriptRunner;
 
-/// A worker's Lua: compiled scripts, and the runners that run them. One thread.
+/// One worker's Lua state, with its compiled scripts and their runners. Not thread-safe.
 class ScriptEngine {
  public:
-  /// redis.log(): `level` is one of redis.LOG_DEBUG (0) to redis.LOG_WARNING (3).
+  /// Receives redis.log() messages. `level` ranges from redis.LOG_DEBUG (0) to redis.LOG_WARNING
+  /// (3).
   using Log = std::function<void(int level, std::string_view text)>;
 
   explicit ScriptEngine(Log log);
@@ -29,33 +30,35 @@ class ScriptEngine {
   ScriptEngine(const ScriptEngine&) = delete;
   ScriptEngine& operator=(const ScriptEngine&) = delete;
 
-  /// Makes the script ready to run. False with Lua's words in `error`.
+  /// Compiles and caches a script. On failure, stores Lua's message in `error` and returns false.
   [[nodiscard]] bool compile(const Script& script, std::string* error);
-  /// Lets go of what was compiled. Scripts under way, or about to begin, aren't disturbed.
+  /// Clears the cache of compiled scripts. Scripts that are running or about to start are not
+  /// affected.
   void forget_compiled();
-  /// The same of libraries that runners have loaded.
+  /// Unloads the function libraries from all idle runners.
   void forget_libraries();
 
-  /// Makes another one, which lives as long as the engine. Null where there are as many as may be.
+  /// Creates a runner that the engine owns. Returns null if the limit on runners is reached.
   [[nodiscard]] ScriptRunner* make_runner();
-  /// Makes a runner whose script has ended ready for the next one.
+  /// Resets a runner for reuse after its script has ended.
   void clean(ScriptRunner& runner);
 
-  /// What Lua's values take; scripts fail beyond memory_bytes_max().
+  /// Returns the size of the Lua heap. Scripts fail if it would exceed memory_bytes_max().
   size_t memory_bytes() const { return memory_bytes_; }
   static constexpr size_t memory_bytes_max() { return size_t{256} << 20; }
-  /// What one call of a library may build outside Lua's memory: it can't be interrupted.
+  /// Limits the output of one cjson or cmsgpack call, which is built outside the Lua heap and
+  /// cannot be interrupted.
   static constexpr size_t encoded_bytes_max() { return size_t{64} << 20; }
 
-  /// What errors call the text of a library.
+  /// The source name that error messages show for a function library.
   static constexpr const char* kLibraryChunk = "@user_function";
 
-  // --- for Lua's libraries ---
+  // --- Interface for the C functions that Lua calls ---
 
   static ScriptEngine& of(lua_State* lua);
   ScriptRunner& running() { return *running_; }
   Sandbox& sandbox() { return *sandbox_; }
-  /// A buffer that errors of Lua's may leave as it is: whoever uses it empties it first.
+  /// Returns a shared buffer that does not leak if a Lua error is raised. Clear it before use.
   std::string& scratch() { return scratch_; }
   void log(int level, std::string_view text) const { log_(level, text); }
 
@@ -63,23 +66,25 @@ class ScriptEngine {
   friend class ScriptRunner;
 
   static void* allocate(void* self, void* bytes, size_t old_size, size_t new_size);
-  /// Pushes what makes a function of the script, each time with the environment that it has.
-  /// `script` was compiled before; it is again if that was forgotten.
+  /// Pushes a factory that creates a closure of the script in the factory's current environment.
+  /// The script must have compiled before, and is recompiled if it was evicted.
   void push_factory(const Script& script);
   bool load_factory(std::string_view code);
   void collect_garbage();
 
   Log log_;
   size_t memory_bytes_ = 0;
-  ScriptRunner* running_ = nullptr;  // null between scripts' steps
+  ScriptRunner* running_ = nullptr;  // Null unless Lua code is executing.
   std::string scratch_;
   lua_State* lua_ = nullptr;
   std::unique_ptr<Sandbox> sandbox_;
-  std::unordered_map<std::string, int> factories_;  // by the script's sha: a reference
+  /// Lua registry references, keyed by the script's SHA-1.
+  std::unordered_map<std::string, int> factories_;
   size_t factory_bytes_ = 0;
   std::vector<std::unique_ptr<ScriptRunner>> runners_;
   unsigned runs_ = 0;
-  std::chrono::steady_clock::time_point may_collect_;  // all garbage at once
+  /// The earliest time for the next full garbage collection.
+  std::chrono::steady_clock::time_point may_collect_;
 };
 
 }  // namespace kindred

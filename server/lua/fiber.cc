@@ -31,7 +31,8 @@ namespace kindred {
 
 namespace {
 
-/// As much as a thread has, about: Lua's own limits fit into it. Only what is used takes memory.
+/// This is comparable to a thread's stack and enough for Lua's recursion limits. Only pages that
+/// are touched use memory.
 constexpr size_t kStackBytes = size_t{4} << 20;
 
 }  // namespace
@@ -85,7 +86,7 @@ void Fiber::suspend() {
 
 void Fiber::leave([[maybe_unused]] Side& from, [[maybe_unused]] const Side& to) {
 #ifdef KINDRED_ADDRESS_SANITIZER
-  // A body that is over needs its fake stack no more.
+  // Passing null lets AddressSanitizer free the fake stack of a finished fiber.
   const bool ends = is_over_ && &from == &inner_;
   __sanitizer_start_switch_fiber(ends ? nullptr : &from.fake_stack, to.bottom, to.bytes);
 #endif

@@ -6,24 +6,25 @@
 
 namespace kindred {
 
-/// Runs a function on a stack of its own, so that it can stop anywhere and go on later. One thread.
+/// Runs a function on its own stack, so that it can be suspended anywhere and resumed later. Not
+/// thread-safe.
 class Fiber {
  public:
-  /// `body` begins with the first resume(). It throws nothing.
+  /// `body` starts at the first resume(), and must not throw.
   explicit Fiber(std::function<void()> body);
-  /// Only before the first resume(), or when the body has returned.
+  /// The fiber must either never have been resumed or have finished.
   ~Fiber();
   Fiber(const Fiber&) = delete;
   Fiber& operator=(const Fiber&) = delete;
 
-  /// From outside: goes on until the body suspends itself or returns.
+  /// Runs the body until it suspends or returns. Must be called from outside the fiber.
   void resume();
-  /// From within the body.
+  /// Returns control to the caller of resume(). Must be called from inside the fiber.
   void suspend();
   bool is_over() const { return is_over_; }
 
  private:
-  /// What the sanitizers are told, so that they know whose stack they look at.
+  /// Describes one stack to the sanitizers, so that they can follow stack switches.
   struct Side {
     const void* bottom = nullptr;
     size_t bytes = 0;
@@ -34,7 +35,7 @@ class Fiber {
   static void arrive(Side& at, Side* from);
 
   std::function<void()> body_;
-  struct Contexts;  // Boost's header can't be compiled without exceptions
+  struct Contexts;  // Hides Boost.Context, whose header requires exceptions.
   std::unique_ptr<Contexts> contexts_;
   Side inner_;
   Side outer_;

@@ -1,5 +1,5 @@
-// The library cjson, as it is safe to hand to anybody's script: its own sums are 32 bits wide, and
-// its buffer is none of Lua's memory.
+// Wraps cjson to make it safe for untrusted scripts. The library computes sizes in 32 bits, and its
+// buffer does not count towards Lua's memory limit.
 #include <algorithm>
 #include <cmath>
 
@@ -15,11 +15,11 @@ namespace kindred {
 
 namespace {
 
-constexpr int kDepthMax = 1000;       // as it is at first
-constexpr int kStackDepthMax = 3900;  // what a C function's part of the stack holds
+constexpr int kDepthMax = 1000;  // cjson's default nesting limit.
+constexpr int kStackDepthMax = 3900;  // The nesting that fits in a C function's Lua stack.
 constexpr size_t kKeptBufferBytesMax = size_t{1} << 20;
 
-/// How much room the library takes for a value, at most.
+/// Computes an upper bound on the buffer size that cjson needs to encode a value.
 class JsonSize {
  public:
   explicit JsonSize(lua_State* lua)
@@ -27,10 +27,11 @@ class JsonSize {
 
   size_t bytes() const { return bytes_; }
 
-  /// Adds the value on top, which stays. Ends by a Lua error where it is too much.
+  /// Adds the value on top of the stack without popping it. Raises a Lua error if the total is too
+  /// large.
   void add(int depth = 0) {
     constexpr size_t kScalarBytes = 32;
-    constexpr size_t kBytesPerByte = 6;  // an escape, for which it makes room in any case
+    constexpr size_t kBytesPerByte = 6;  // cjson reserves space to escape every byte.
     const int type = lua_type(lua_, -1);
     bytes_ += type == LUA_TSTRING ? kBytesPerByte * lua_objlen(lua_, -1) + 2 : kScalarBytes;
     if (bytes_ > ScriptEngine::encoded_bytes_max()) {
@@ -66,7 +67,8 @@ class JsonSize {
     }
   }
 
-  /// An array's gaps are written out. At first the library refuses large ones.
+  /// Accounts for the nulls that fill a sparse array. With its default settings, cjson rejects very
+  /// sparse arrays.
   void add_gaps(double highest, double count) {
     constexpr double kNullBytes = 5;
     constexpr double kGapsAtFirst = 10;
@@ -83,7 +85,8 @@ class JsonSize {
   size_t bytes_ = 0;
 };
 
-/// Raises the error on top. The library knows no place for it, as its caller is none of Lua's.
+/// Raises the error on top of the stack again, with the script position. cjson cannot add the
+/// position itself, because its caller is a C function.
 int raise_again(lua_State* lua) {
   luaL_where(lua, 1);
   lua_insert(lua, -2);
@@ -93,8 +96,8 @@ int raise_again(lua_State* lua) {
   return lua_error(lua);
 }
 
-/// Calls what the function was made around, with its arguments, and tells errors as if the script
-/// had.
+/// Calls the wrapped function with the same arguments, and reports errors as if the script had
+/// called it directly.
 void call_wrapped(lua_State* lua) {
   lua_pushvalue(lua, lua_upvalueindex(1));
   lua_insert(lua, 1);
@@ -109,8 +112,7 @@ int change_settings(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-/// Has the library let go of its buffer, which it keeps for the next call. Its setting's function
-/// is the second upvalue.
+/// Frees cjson's cached buffer by toggling encode_keep_buffer, which is the second upvalue.
 void free_buffer(lua_State* lua) {
   lua_pushvalue(lua, lua_upvalueindex(2));
   lua_call(lua, 0, 1);
@@ -146,7 +148,7 @@ int make_another(lua_State* lua) {
   return 1;
 }
 
-/// Of the library's table on top.
+/// Installs the wrappers in the cjson table on top of the stack.
 void guard(lua_State* lua) {
   lua_getfield(lua, -1, "encode");
   lua_getfield(lua, -2, "encode_keep_buffer");

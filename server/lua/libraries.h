@@ -4,28 +4,30 @@
 
 namespace kindred {
 
-// Redis's libraries. Each pushes its table.
+// The Lua libraries that Redis provides to scripts.
 
-/// MessagePack: pack(), unpack(), unpack_one(), unpack_limit().
+/// Pushes the cmsgpack table, with pack(), unpack(), unpack_one() and unpack_limit().
 void open_cmsgpack(lua_State* lua);
-/// C structures as bytes: pack(), unpack(), size().
+/// Pushes the struct table, with pack(), unpack() and size().
 void open_struct(lua_State* lua);
-/// JSON by the library cjson, with settings of its own.
+/// Pushes a new cjson table that has its own settings.
 void open_json(lua_State* lua);
-/// redis.call() and its neighbours.
+/// Pushes the redis table, with redis.call() and the rest of the scripting API.
 void open_redis(lua_State* lua);
-/// In place of it while a library of functions loads: redis.register_function().
+/// Pushes the redis table for a function library that is loading, with redis.register_function().
 void open_registration(lua_State* lua);
-/// Adds what both have to the table on top: redis.log() and constants.
+/// Adds redis.log() and the log and version constants to the table on top of the stack.
 void open_log(lua_State* lua);
 
-/// Replaces the field of the table on top by `wrapper`, which finds it as its upvalue.
+/// Replaces function `name` in the table on top of the stack with `wrapper`, which gets the
+/// original as its upvalue.
 void wrap(lua_State* lua, const char* name, lua_CFunction wrapper);
 
-/// math.random and math.randomseed by the script's own numbers, in place of those in the table on
-/// top.
+/// Replaces random() and randomseed() in the math table on top of the stack with versions that use
+/// a per-script generator.
 void replace_random(lua_State* lua);
-/// The same for the functions of `string` that take a pattern; see Matcher.
+/// Replaces the pattern functions in the string table on top of the stack with interruptible
+/// versions. See Matcher.
 void replace_patterns(lua_State* lua);
 
 }  // namespace kindred

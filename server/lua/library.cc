@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 
-/// What the words of the first line say.
+/// Extracts the library name from the words of the shebang line.
 bool read_words(const std::vector<std::string_view>& words, std::string* name, std::string* error) {
   constexpr std::string_view kName = "name=";
   bool has_name = false;

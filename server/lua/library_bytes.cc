@@ -14,7 +14,7 @@ constexpr uint8_t kFormat = 1;
 constexpr size_t kStampBytes = 2 * sizeof(uint64_t);
 constexpr size_t kFunctionBytesMin = 3;
 
-/// What is told of a name beside its stamp.
+/// The kind of an encoded entry: a timestamp only, a deletion, or a full library.
 enum class Told : uint8_t { kNothing = 0, kDeleted = 1, kLibrary = 2 };
 
 constexpr bool ScriptFlags::*kFlagsByBit[] = {&ScriptFlags::no_writes, &ScriptFlags::allow_oom,
@@ -69,7 +69,7 @@ void encode_library(ByteWriter& writer, const Library& library) {
   }
 }
 
-/// Null where it is malformed.
+/// Returns null if the library is malformed.
 std::shared_ptr<const Library> decode_library(ByteReader& reader, std::string_view name) {
   std::string flaw;
   std::shared_ptr<Library> library = make_library(reader.sized(), &flaw);

@@ -7,12 +7,12 @@
 
 namespace kindred {
 
-/// What nodes tell each other of libraries of functions, and keep in their directories.
+/// Encodes library changes for transfer to other nodes.
 std::string encode_libraries(const LibraryNews& news);
-/// False for anything malformed.
+/// Decodes the output of encode_libraries(). Returns false if it is malformed.
 [[nodiscard]] bool decode_libraries(std::string_view bytes, LibraryNews* news);
 
-/// The same as a file, with a checksum.
+/// These handle the on-disk format, which adds a checksum.
 std::string encode_libraries_file(const LibraryNews& news);
 [[nodiscard]] bool decode_libraries_file(std::string_view file, LibraryNews* news);
 

@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-/// The first function of the library whose name is taken; empty: none is.
+/// Returns the first function name of `library` that is already in `table`, or an empty string.
 std::string taken_function(const LibraryTable& table, const Library& library) {
   for (const LibraryFunction& function : library.functions) {
     if (table.find(function.name) != nullptr) {
@@ -60,7 +60,7 @@ std::shared_ptr<const LibraryTable> LibraryStore::table() const {
   return table_;
 }
 
-// --- changes of this node's ---
+// --- local changes ---
 
 LibraryStamp LibraryStore::next_stamp(LibraryStamp now) {
   highest_ms_ = std::max(now.ms, highest_ms_ + 1);
@@ -169,7 +169,7 @@ LibraryNews LibraryStore::flush(LibraryStamp now) {
   return known_;
 }
 
-// --- what nodes tell each other ---
+// --- synchronisation between nodes ---
 
 uint64_t LibraryStore::digest() const {
   const std::scoped_lock lock(mutex_);
@@ -245,7 +245,8 @@ LibraryStore::Heard LibraryStore::hear(const LibraryNews& news) {
   return heard;
 }
 
-/// Makes it anew from all that is known. Returns the libraries that are deleted for it.
+/// Rebuilds the function table. Returns the libraries that were deleted because of conflicting
+/// function names.
 std::vector<std::string> LibraryStore::renew_table() {
   std::vector<std::pair<const std::string, LibraryEntry>*> entries;
   for (auto& entry : known_.entries) {
@@ -263,7 +264,8 @@ std::vector<std::string> LibraryStore::renew_table() {
         KINDRED_SCRIPT_BUG(function_of_two_libraries)) {
       add_to_table(table.get(), entry->second.library);
     } else {
-      entry->second.is_deleted = true;  // of the same stamp, so that it may be loaded again
+      // The tombstone keeps the library's timestamp, so that a later load overrides it.
+      entry->second.is_deleted = true;
       entry->second.library = nullptr;
       superseded.push_back(entry->first);
     }

@@ -14,90 +14,95 @@
 
 namespace kindred {
 
-/// When something was said of libraries, and by which node. What is higher counts.
+/// The time and originating node of a library change. The highest timestamp wins.
 struct LibraryStamp {
   uint64_t ms = 0;
   uint64_t node = 0;
   friend auto operator<=>(const LibraryStamp&, const LibraryStamp&) = default;
 };
 
-/// What was last said of a library's name.
+/// The latest change to one library name.
 struct LibraryEntry {
   LibraryStamp stamp;
   bool is_deleted = false;
-  std::shared_ptr<const Library> library;  // null where deleted, or where only the stamp is told
+  /// Null for a deleted library, or in a list that holds only timestamps.
+  std::shared_ptr<const Library> library;
 
   bool is_above(const LibraryEntry& other) const {
     return stamp != other.stamp ? stamp > other.stamp : is_deleted && !other.is_deleted;
   }
 };
 
-/// What one node tells another of its libraries: all of them, or what changed.
+/// The library state that nodes exchange, either in full or as a set of changes.
 struct LibraryNews {
-  LibraryStamp flushed;  // nothing said up to then counts
+  LibraryStamp flushed;  // The timestamp of the last flush. Entries at or below it are void.
   std::map<std::string, LibraryEntry, std::less<>> entries;
 };
 
-/// The functions that can be called at one moment. Never changes.
+/// An immutable snapshot of the loaded libraries and their functions.
 struct LibraryTable {
   struct Function {
     std::shared_ptr<const Library> library;
-    const LibraryFunction* function = nullptr;  // of the library
+    const LibraryFunction* function = nullptr;  // Points into `library`.
   };
   std::map<std::string, std::shared_ptr<const Library>, std::less<>> libraries;
-  std::map<std::string, Function, std::less<>> functions;  // by their names in small letters
+  std::map<std::string, Function, std::less<>> functions;  // Keyed by lowercase function name.
 
-  /// `name` in any case. Null where there is none.
+  /// Looks up a function, ignoring case. Returns null if there is none.
   [[nodiscard]] const Function* find(std::string_view name) const;
 };
 
-/// The libraries of the cluster, as far as this node has heard. Every change has a stamp above all
-/// that its node had heard of, and the highest one of a name counts; so all nodes come to the same
-/// libraries, in whatever order they hear of changes. A function's name is one library's: of two
-/// that nodes load at once the older is deleted. Any thread.
+/// This node's replica of the cluster's function libraries. Thread-safe.
+///
+/// Each change gets a timestamp above all that its node has seen, and the latest change to a name
+/// wins. Nodes therefore converge whatever the order in which changes arrive. If two concurrently
+/// loaded libraries define the same function, the older library is deleted.
 class LibraryStore {
  public:
   std::shared_ptr<const LibraryTable> table() const;
 
-  // Changes that this node makes. Each comes to what the others must hear.
+  // Local changes. Each method returns the update to send to the other nodes.
 
   enum class Policy : uint8_t { kAppend, kReplace, kFlush };
   struct Change {
-    std::string library;   // its name is taken
-    std::string function;  // the same
+    std::string library;  // Set if this library name is already in use.
+    std::string function;  // Set if this function name is already in use.
     bool has_room = true;
     LibraryNews news;
 
     bool is_done() const { return library.empty() && function.empty() && has_room; }
   };
-  /// Adds them all or, where a name is taken, none. One that another node has just brought is no
-  /// name that is taken: clients of a Redis Cluster load a library at every node.
+  /// Adds all the libraries, or none if a name is in use. An identical library that was loaded
+  /// through another node is not a conflict, because Redis Cluster clients load a library on every
+  /// node.
   [[nodiscard]] Change add(const std::vector<std::shared_ptr<const Library>>& libraries,
                            Policy policy, LibraryStamp now);
-  /// Whether another node than `node` has loaded the very same one.
+  /// Returns whether an identical library was loaded through a node other than `node`.
   [[nodiscard]] bool has_from_others(const Library& library, uint64_t node) const;
-  /// Nothing where there is no such library, nor was when another node deleted it just now.
+  /// Deletes a library. Returns nullopt if it does not exist, unless another node has just deleted
+  /// it.
   [[nodiscard]] std::optional<LibraryNews> remove(std::string_view name, LibraryStamp now);
   [[nodiscard]] LibraryNews flush(LibraryStamp now);
 
-  // What nodes tell each other.
+  // Synchronisation between nodes.
 
-  /// Equal where both know the same.
+  /// Returns a hash that is equal on nodes with the same state.
   uint64_t digest() const;
-  /// All entries without their libraries.
+  /// Returns all entries with their timestamps, but without the libraries.
   LibraryNews stamps() const;
   LibraryNews all() const;
-  /// What whoever knows `known` has not heard.
+  /// Returns the entries that a node with the state `known` is missing.
   LibraryNews missing_in(const LibraryNews& known) const;
-  /// Whether `known` has what was not heard here.
+  /// Returns whether `known` contains changes that this node is missing.
   bool lacks(const LibraryNews& known) const;
   struct Heard {
     bool has_changed = false;
-    std::vector<std::string> superseded;  // deleted, as a newer library has one of their functions
+    /// The libraries that were deleted because a newer library defines one of their functions.
+    std::vector<std::string> superseded;
   };
   Heard hear(const LibraryNews& news);
 
-  /// Names, those of deleted libraries too, as these must not come back.
+  /// The limit on library names. It includes deleted libraries, whose tombstones must be kept.
   static constexpr size_t kNamesMax = 10'000;
   static constexpr size_t kBytesMax = size_t{64} << 20;
 
@@ -110,7 +115,7 @@ class LibraryStore {
 
   mutable std::mutex mutex_;
   LibraryNews known_;
-  uint64_t highest_ms_ = 0;  // of all stamps heard of
+  uint64_t highest_ms_ = 0;  // The highest timestamp seen so far.
   std::shared_ptr<const LibraryTable> table_ = std::make_shared<LibraryTable>();
 };
 

@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// `%` and that letter. A capital stands for all other bytes, and what names no class for itself.
+/// Returns whether `byte` is in the class `%letter`. An uppercase letter negates the class, and a
+/// character that names no class matches itself.
 bool is_of_class(unsigned char byte, unsigned char letter) {
   constexpr std::string_view kClassLetters = "acdlpsuwxz";
   constexpr int (*kTests[])(int) = {
@@ -23,7 +24,7 @@ bool is_of_class(unsigned char byte, unsigned char letter) {
              : (kTests[place](byte) != 0) == (std::islower(letter) != 0);
 }
 
-/// `set`: with its brackets.
+/// Returns whether `byte` is in the character set. `set` includes its brackets.
 bool is_in_set(unsigned char byte, std::string_view set) {
   const bool is_negated = set[1] == '^';
   const auto at = [set](size_t i) { return static_cast<unsigned char>(set[i]); };
@@ -76,14 +77,15 @@ Matcher::End Matcher::match(size_t begin) {
   return end;
 }
 
-/// What stands for one byte: itself, a dot, a class or a set.
+/// Removes and returns the next single-character item: a literal, a dot, a class or a set.
 std::string_view Matcher::take_item(std::string_view* rest) const {
   size_t last = 0;
   if (rest->front() == '%') {
     last = 1;
     require(last < rest->size(), "malformed pattern (ends with '%')");
   } else if (rest->front() == '[') {
-    const size_t first = rest->starts_with("[^") ? 2 : 1;  // may be a bracket
+    // The first character of a set may be a literal ']'.
+    const size_t first = rest->starts_with("[^") ? 2 : 1;
     for (last = first; last < rest->size() && (last == first || (*rest)[last] != ']');) {
       last += (*rest)[last] == '%' ? 2 : 1;
     }
@@ -128,7 +130,7 @@ Matcher::End Matcher::match_rest(size_t at, std::string_view rest) {
   return end;
 }
 
-/// `-` tries the fewest times first, the others the most.
+/// Matches a repeated item. `-` is lazy, and the other quantifiers are greedy.
 Matcher::End Matcher::repeat(size_t at, std::string_view item, char how, std::string_view rest) {
   spend(item.size());
   if (how == '-') {
@@ -172,7 +174,7 @@ Matcher::End Matcher::close_capture(size_t at, std::string_view rest) {
   return end;
 }
 
-/// `%bxy`, the frontier `%f[set]`, or a capture's text once more.
+/// Matches `%bxy`, the frontier `%f[set]`, or a back-reference.
 Matcher::End Matcher::pass_special(size_t at, std::string_view* rest) {
   const char sign = (*rest)[1];
   rest->remove_prefix(2);

@@ -10,31 +10,33 @@ struct lua_State;
 
 namespace kindred {
 
-/// Lua 5.1's patterns (its manual, section 5.4.1). Unlike Lua's own matcher it lets others have
-/// their turn, and ends when its script is killed: a short pattern can take years. Only on a
-/// running script's stack. A flaw of the pattern is a Lua error, raised when the match gets there.
+/// Implements Lua 5.1 patterns (section 5.4.1 of the Lua manual). Even a short pattern can take
+/// exponential time, so unlike Lua's own matcher this one yields to other clients and can be
+/// killed. It must run inside a script. A malformed pattern raises a Lua error when matching
+/// reaches the bad part.
 class Matcher {
  public:
-  /// An offset into the text; none: no match.
+  /// The end offset of a match, or nullopt if there is no match.
   using End = std::optional<size_t>;
 
-  /// Both stay where they are meanwhile. As in Lua 5.1, a pattern ends at a zero byte.
+  /// `text` and `pattern` must outlive the matcher. As in Lua 5.1, a pattern ends at a NUL byte.
   Matcher(lua_State* lua, std::string_view text, std::string_view pattern)
       : lua_(lua), text_(text), pattern_(pattern.substr(0, pattern.find('\0'))) {}
 
-  /// Takes a `^` off the pattern's front, and tells whether one was there.
+  /// Removes a leading `^` from the pattern, and returns whether there was one.
   bool take_anchor();
-  /// Where a match ends that begins exactly at `begin`.
+  /// Matches the pattern at exactly `begin`, and returns the end of the match.
   End match(size_t begin);
-  /// Counts work, in bytes that were looked at, and pauses the script where its turn is over.
+  /// Counts `bytes` as examined, and suspends the script if its time slice is over.
   void spend(size_t bytes);
 
-  // Of the last match:
+  // The following methods describe the last match.
   size_t capture_count() const { return count_; }
   std::string_view matched() const { return matched_; }
-  /// From 0. Where the pattern has none, all that was matched counts as one.
+  /// Pushes the capture with a zero-based index. If the pattern has no captures, index 0 is the
+  /// whole match.
   void push_capture(size_t index) const;
-  /// Returns how many.
+  /// Pushes all captures and returns their number.
   int push_captures() const;
 
  private:

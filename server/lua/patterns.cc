@@ -1,4 +1,5 @@
-// string.find(), match(), gmatch() and gsub() of Lua 5.1 (its manual, section 5.4), on a Matcher.
+// Implements string.find(), match(), gmatch() and gsub() with Matcher. Source: section 5.4 of the
+// Lua 5.1 manual.
 #include <algorithm>
 #include <cstring>
 #include <lua.hpp>
@@ -37,7 +38,7 @@ struct PatternSearch {
     }
     return false;
   }
-  /// Of a part of the text: its first and its last position.
+  /// Pushes the one-based start and end positions of `part` within the text.
   int push_range(lua_State* lua, std::string_view part) const {
     lua_pushinteger(lua, part.data() - text.data() + 1);
     lua_pushinteger(lua, part.data() - text.data() + std::ssize(part));
@@ -76,7 +77,7 @@ int string_match(lua_State* lua) {
   return search.run(matcher) ? matcher.push_captures() : push_no_match(lua);
 }
 
-/// Its upvalues: text, pattern, and where to go on.
+/// The iterator of gmatch(). Its upvalues are the text, the pattern and the next offset.
 int next_match(lua_State* lua) {
   const std::string_view text = string_argument(lua, lua_upvalueindex(1));
   Matcher matcher(lua, text, string_argument(lua, lua_upvalueindex(2)));
@@ -105,7 +106,7 @@ void add_text(luaL_Buffer* out, std::string_view text) {
   luaL_addlstring(out, text.data(), text.size());
 }
 
-/// `%0` to `%9` stand for the match and its captures.
+/// Appends a replacement string, expanding `%0` to the match and `%1` to `%9` to its captures.
 void add_by_template(luaL_Buffer* out, Matcher& matcher, std::string_view rest) {
   for (size_t escape = rest.find('%'); escape != std::string_view::npos; escape = rest.find('%')) {
     matcher.spend(escape + 1);
@@ -155,7 +156,7 @@ int string_gsub(lua_State* lua) {
   luaL_Buffer out;
   luaL_buffinit(lua, &out);
   const size_t last = matcher.take_anchor() ? 0 : text.size();
-  size_t done = 0;  // of the text, so much is in `out`
+  size_t done = 0;  // How much of the text has been processed.
   int count = 0;
   for (size_t at = 0; at <= last && count < count_max; at = std::max(done, at + 1)) {
     if (const Matcher::End end = matcher.match(at)) {

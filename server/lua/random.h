@@ -4,11 +4,12 @@
 
 namespace kindred {
 
-/// Redis's math.random: the same numbers from the same seed on every machine (drand48).
+/// The generator behind Redis's math.random (drand48). A seed gives the same sequence on every
+/// machine.
 class ScriptRandom {
  public:
   void seed(int32_t seed);
-  /// From 0 up to, and without, 1.
+  /// Returns a number in the range [0, 1).
   double next();
 
  private:

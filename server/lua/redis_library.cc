@@ -1,6 +1,5 @@
-// redis.call() and its neighbours, as of Redis 7.0. None of these functions holds what would need
-// destroying, as errors of Lua's pass it by.
-// Source: https://redis.io/docs/interact/programmability/lua-api/.
+// The redis.* API of Redis 7.0. Lua errors unwind with longjmp, so these functions must not hold
+// objects with destructors. Source: https://redis.io/docs/interact/programmability/lua-api/.
 #include <algorithm>
 #include <cmath>
 #include <span>
@@ -131,7 +130,7 @@ int setresp(lua_State* lua) {
   return 0;
 }
 
-/// Every write reaches all copies.
+/// Only validates the flags, because every write is always replicated.
 int set_repl(lua_State* lua) {
   if (lua_gettop(lua) != 1) {
     return fail(lua, "redis.set_repl() requires two arguments.");
@@ -149,7 +148,7 @@ int replicate_commands(lua_State* lua) {
   return 1;
 }
 
-/// There is no debugger.
+/// Always returns false, because Kindred has no script debugger.
 int breakpoint(lua_State* lua) {
   lua_pushboolean(lua, 0);
   return 1;

@@ -1,6 +1,6 @@
-// What a library finds while it loads: redis.register_function() and little else, as of Redis 7.0.
-// None of these functions holds what would need destroying, as errors of Lua's pass it by.
-// Source: https://redis.io/docs/interact/programmability/functions-intro/.
+// Implements redis.register_function() as in Redis 7.0. Lua errors unwind with longjmp, so these
+// functions must not hold objects with destructors. Source:
+// https://redis.io/docs/interact/programmability/functions-intro/.
 #include <algorithm>
 #include <string>
 
@@ -15,7 +15,8 @@ namespace kindred {
 
 namespace {
 
-/// Numbers are taken, too. Null where it is no text. Of one that is too long as much as shows it.
+/// Copies a Lua string or number into `text`, truncated to one byte over the size limit. Returns
+/// null for other types.
 const char* read_lua_text(lua_State* lua, int index, std::string* text) {
   size_t size = 0;
   const char* bytes = lua_tolstring(lua, index, &size);
@@ -25,7 +26,7 @@ const char* read_lua_text(lua_State* lua, int index, std::string* text) {
   return bytes;
 }
 
-/// Of the table on top.
+/// Reads the flag names from the table on top of the stack.
 bool read_flags(lua_State* lua, ScriptFlags* flags, std::string* name) {
   for (int i = 1;; ++i) {
     lua_rawgeti(lua, -1, i);
@@ -51,8 +52,8 @@ struct NamedArguments {
   bool have_name = false;
 };
 
-/// One field, whose name and value are on top. A callback becomes the second value on the stack.
-/// Returns what is wrong, or null.
+/// Reads one named argument, whose key and value are on top of the stack. A callback is stored at
+/// stack index 2. Returns an error message, or null on success.
 const char* read_field(lua_State* lua, NamedArguments* arguments) {
   LibraryFunction* const function = arguments->function;
   if (lua_type(lua, -2) == LUA_TNUMBER) {
@@ -91,13 +92,13 @@ const char* read_field(lua_State* lua, NamedArguments* arguments) {
   return "unknown argument given to redis.register_function";
 }
 
-/// register_function{function_name = ..., callback = ...}.
+/// Parses the form register_function{function_name = ..., callback = ...}.
 const char* read_named(lua_State* lua, NamedArguments arguments) {
   if (!lua_istable(lua, 1)) {
     return "calling redis.register_function with a single argument is only applicable to Lua table "
            "(representing named arguments).";
   }
-  lua_pushnil(lua);  // the callback
+  lua_pushnil(lua);  // Reserves stack index 2 for the callback.
   for (lua_pushnil(lua); lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
     const char* flaw = read_field(lua, &arguments);
     if (flaw != nullptr) {
@@ -110,7 +111,7 @@ const char* read_named(lua_State* lua, NamedArguments arguments) {
   return lua_isnil(lua, 2) ? "redis.register_function must get a callback argument" : nullptr;
 }
 
-/// register_function(name, callback).
+/// Parses the form register_function(name, callback).
 const char* read_positional(lua_State* lua, LibraryFunction* function) {
   if (read_lua_text(lua, 1, &function->name) == nullptr) {
     return "first argument to redis.register_function must be a string";

@@ -17,9 +17,10 @@ namespace kindred {
 
 namespace {
 
-/// How long a script keeps its worker from all others.
+/// The time slice after which a script yields to the worker's other clients.
 constexpr uint64_t kTurnNs = 1'000'000;
-constexpr int kInstructionsPerLook = 250;  // each may be a call that takes long
+// The time is checked this often, because any instruction may be a slow C call.
+constexpr int kInstructionsPerLook = 250;
 
 uint64_t now_ns() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
@@ -101,7 +102,7 @@ void ScriptRunner::start(const Script& script, std::span<const std::string_view>
   lua_xmove(engine_.lua_, lua_, 1);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_);
   lua_setfenv(lua_, -2);
-  // The hook is for what runs within resume().
+  // Disable the hook, which may only run inside resume().
   lua_sethook(lua_, nullptr, 0, 0);
   lua_call(lua_, 0, 1);
   reset_hook();
@@ -109,7 +110,8 @@ void ScriptRunner::start(const Script& script, std::span<const std::string_view>
 
 ScriptRunner::Pause ScriptRunner::resume() {
   engine_.running_ = this;
-  // What commands take counts too: some scripts do little else.
+  // The time slice continues across redis.call(), because some scripts spend most of their time in
+  // commands.
   if (reason_ == Pause::kTurn || reason_ == Pause::kEnd) {
     begin_turn();
   }
@@ -128,7 +130,7 @@ void ScriptRunner::begin_turn() {
 
 void ScriptRunner::run() {
   if (lua_gettop(lua_) != 0) {
-    // Below are the handler of errors and the function.
+    // The bottom two stack slots hold the error handler and the function.
     has_failed_ = lua_pcall(lua_, lua_gettop(lua_) - 2, 1, 1) != 0;
   }
 }
@@ -175,12 +177,13 @@ void ScriptRunner::abort(std::string_view text) {
 
 void ScriptRunner::finish() {
   while (reason_ != Pause::kEnd) {
-    abort("it is not wanted any more");
+    abort("the script was cancelled");
     static_cast<void>(resume());
   }
 }
 
-// --- on the script's own stack: nothing here may need destroying when Lua raises an error ---
+// The following methods run on the script's fiber. Lua errors unwind with longjmp, so they must not
+// hold objects with destructors.
 
 void ScriptRunner::pause(lua_State* lua, Pause reason) {
   end_if_aborted(lua);
@@ -222,7 +225,7 @@ bool ScriptRunner::take_arguments(lua_State* lua) {
   }
   for (int i = 1; i <= count; ++i) {
     if (lua_type(lua, i) == LUA_TNUMBER) {
-      // Lua's own text of a number has fewer digits.
+      // Lua's own number formatting would lose precision.
       char text[40];
       lua_pushlstring(lua, text, format_argument(lua_tonumber(lua, i), text));
       lua_replace(lua, i);
@@ -261,7 +264,7 @@ bool ScriptRunner::push_access(lua_State* lua) {
 // --- the result ---
 
 void ScriptRunner::write_result(ReplyWriter& reply) {
-  if (is_aborted() && !tells_abort()) {  // it caught the error, and came to its end
+  if (is_aborted() && !tells_abort()) {  // The script caught the abort error and then ended.
     reply.error("ERR " + abort_text_);
   } else if (has_failed_) {
     write_error(reply);

@@ -21,15 +21,16 @@ namespace kindred {
 class Fiber;
 class ScriptEngine;
 
-/// Runs one script at a time, up to where it wants something: start(), then resume() until it is at
-/// its end, answering in between what it asks. What it holds lives as long as its engine.
+/// Runs one script at a time as a coroutine. Call start(), and then call resume() and handle each
+/// Pause until it returns kEnd. The ScriptEngine owns the runner.
 class ScriptRunner {
  public:
   enum class Pause : uint8_t {
-    kCommand,  // redis.call() or redis.pcall() of arguments(): answer() or refuse()
-    kAccess,   // redis.acl_check_cmd() of arguments(): answer_access() or refuse()
-    kTurn,     // it has run for a while, and others should
-    kEnd,      // write_result()
+    /// The script called redis.call() or redis.pcall(). Respond with answer() or refuse().
+    kCommand,
+    kAccess,  // The script called redis.acl_check_cmd(). Respond with answer_access() or refuse().
+    kTurn,  // The script's time slice is over.
+    kEnd,  // The script has ended. Call write_result().
   };
 
   explicit ScriptRunner(ScriptEngine& engine);
@@ -37,72 +38,77 @@ class ScriptRunner {
   ScriptRunner(const ScriptRunner&) = delete;
   ScriptRunner& operator=(const ScriptRunner&) = delete;
 
-  /// Of a script that the engine compiled. `seed`: of math.random.
+  /// Prepares to run a script that the engine has compiled. `seed` seeds math.random.
   void start(const Script& script, std::span<const std::string_view> keys,
              std::span<const std::string_view> args, int32_t seed);
-  /// Of a function of a library that is loaded here.
+  /// Prepares to run a function of a library that this runner has loaded.
   void start(const Library& library, const LibraryFunction& function,
              std::span<const std::string_view> keys, std::span<const std::string_view> args,
              int32_t seed);
   [[nodiscard]] Pause resume();
 
-  /// Runs a library's code, which registers its functions; end_load() at its end. False with
-  /// Redis's words in `error`.
+  /// Prepares to run a library's code, which registers its functions. Call end_load() when the code
+  /// has ended. On failure, both set `error` and return false.
   [[nodiscard]] bool start_load(std::shared_ptr<const Library> library, std::string* error);
   [[nodiscard]] bool end_load(std::string* error);
   bool is_loading() const { return loading_ != nullptr; }
-  /// Whether that very one is. What its functions leave in its variables stays, as in Redis, but
-  /// each runner has its own.
+  /// Returns whether this exact library object is loaded. As in Redis, a library's variables
+  /// persist between calls, but each runner has its own set.
   bool has_loaded(const Library& library) const;
-  /// Those that the last library registered. Once.
+  /// Moves out the functions that the last loaded library registered.
   std::vector<LibraryFunction> take_functions() { return std::exchange(functions_, {}); }
 
-  /// Good until the next resume().
+  /// Returns the arguments of the pending call, which are valid until the next resume().
   std::span<const std::string_view> arguments() const { return arguments_; }
-  /// The source line of that call, or -1 if it was not made by the script's own Lua code.
+  /// Returns the source line of the pending call, or -1 if the script's own Lua code did not make
+  /// it.
   int call_line() const;
-  /// Whether others should have their turn, though the script asks for something else.
+  /// Returns whether the script's time slice is over, even if it paused for another reason.
   bool is_turn_over() const;
-  /// They have had it. resume() does so after kTurn.
+  /// Starts a new time slice. resume() does this automatically after kTurn.
   void begin_turn();
-  /// What redis.setresp() asks of replies.
+  /// Returns the protocol version selected by redis.setresp().
   RespVersion resp_version() const { return resp_version_; }
 
-  /// A whole reply, as a client would get it.
+  /// Completes the pending call with a RESP-encoded reply.
   void answer(std::string_view reply);
   void answer_access(bool is_allowed);
-  /// An error that the command did not come to. `text` has no code.
+  /// Fails the pending call without running it. `text` has no error prefix.
   void refuse(std::string_view text);
-  /// Ends the script by an error that it can't catch, at its next step. `text` has no code.
+  /// Makes the script fail with an uncatchable error when it next runs. `text` has no error prefix.
   void abort(std::string_view text);
   bool is_aborted() const { return !abort_text_.empty(); }
-  /// Ends the script, wherever it is.
+  /// Aborts the script if it is still running, and unwinds it.
   void finish();
 
-  /// What the script returned, or its error; once, at its end. Of an aborted one always that error.
+  /// Writes the script's result or error. Call this once, after kEnd. An aborted script always
+  /// produces the abort error.
   void write_result(ReplyWriter& reply);
 
-  // --- for Lua's libraries ---
+  // --- Interface for the C functions that Lua calls ---
 
-  /// Takes the arguments of a call, all there are on the stack. False with an error pushed.
+  /// Records all values on the stack as the call's arguments. On failure, pushes an error and
+  /// returns false.
   [[nodiscard]] bool take_arguments(lua_State* lua);
-  /// Lets go of the thread until the pause is answered. It may end by a Lua error.
+  /// Suspends the script until the next resume(). Raises a Lua error if the script is aborted.
   void pause(lua_State* lua, Pause reason);
-  /// Pushes the answer; true where it is an error.
+  /// Pushes the command's reply, and returns true if it is an error.
   bool push_answer(lua_State* lua);
-  /// The same for kAccess, where no answer is an error.
+  /// Pushes the result of an ACL check. If the check was refused, pushes an error and returns
+  /// false.
   bool push_access(lua_State* lua);
   void set_resp_version(RespVersion version) { resp_version_ = version; }
   ScriptRandom& random() { return random_; }
-  /// No name or description of a function is longer.
+  /// The maximum length of a function's name or description.
   static constexpr size_t kTextBytesMax = size_t{1} << 20;
-  /// To be filled, then add_function() takes it with the callback, which is second on the stack. It
-  /// returns what is wrong, or null.
+  /// Returns a blank function to fill in. add_function() then registers it with the callback at
+  /// stack index 2, and returns an error message or null.
   LibraryFunction& next_function();
   const char* add_function(lua_State* lua);
-  /// Of the hook that Lua calls every so many instructions.
+  /// Yields if the time slice is over, and raises an error if the script is aborted. Lua's
+  /// instruction count hook calls this.
   void look_at_time(lua_State* lua);
-  /// cjson's settings aren't the first ones any more.
+  /// Records that the script changed cjson's settings, which must be reset afterwards.
   void note_json_changed() { is_json_changed_ = true; }
   bool is_json_changed() const { return is_json_changed_; }
 
@@ -111,7 +117,7 @@ class ScriptRunner {
 
   struct Loaded {
     std::weak_ptr<const Library> library;
-    int callbacks = 0;  // a reference
+    int callbacks = 0;  // A Lua registry reference to the table of callbacks.
   };
 
   void begin(std::string_view name, int32_t seed);
@@ -128,31 +134,31 @@ class ScriptRunner {
 
   ScriptEngine& engine_;
   std::unique_ptr<Fiber> fiber_;
-  lua_State* lua_ = nullptr;  // a thread of the engine's
-  int thread_ = 0;            // references
+  lua_State* lua_ = nullptr;  // This runner's Lua thread within the engine's state.
+  int thread_ = 0;  // This and the next three fields are Lua registry references.
   int globals_ = 0;
   int variables_ = 0;
   int library_globals_ = 0;
   bool is_in_use_ = false;
   bool is_json_changed_ = false;
-  std::string name_;  // the script's sha, or the function's name
+  std::string name_;  // The script's SHA-1 or the function's name.
 
   Pause reason_ = Pause::kEnd;
   bool has_failed_ = false;
   bool is_closing_ = false;
   uint64_t turn_ends_ns_ = 0;
   std::vector<std::string_view> arguments_;
-  lua_State* caller_ = nullptr;  // the thread whose stack holds them
+  lua_State* caller_ = nullptr;  // The Lua thread whose stack holds `arguments_`.
   std::string answer_;
   bool is_refused_ = false;
   bool is_allowed_ = false;
-  std::string abort_text_;  // empty: it goes on
+  std::string abort_text_;  // Empty unless the script has been aborted.
   RespVersion resp_version_ = RespVersion::kResp2;
   ScriptRandom random_;
 
-  std::map<std::string, Loaded> libraries_;  // by name
+  std::map<std::string, Loaded> libraries_;  // Keyed by library name.
   std::shared_ptr<const Library> loading_;
-  int callbacks_ = 0;  // of the library that loads
+  int callbacks_ = 0;  // A registry reference to the callbacks of the library that is loading.
   std::vector<LibraryFunction> functions_;
   size_t functions_bytes_ = 0;
   LibraryFunction next_function_;

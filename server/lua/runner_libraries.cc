@@ -1,4 +1,5 @@
-// Libraries of functions: each runner runs their code for itself, and keeps what they registered.
+// Loads function libraries. Each runner executes a library's code separately and keeps its own
+// callbacks.
 #include <algorithm>
 #include <lua.hpp>
 #include <utility>
@@ -13,13 +14,13 @@ namespace kindred {
 
 namespace {
 
-/// Of one library, beside its code: they aren't in Lua's memory.
+/// Limits on one library's function metadata, which does not count towards Lua's memory limit.
 constexpr size_t kFunctionsMax = 10'000;
 constexpr size_t kFunctionsBytesMax = ScriptRunner::kTextBytesMax;
 
 }  // namespace
 
-/// What the code of libraries finds: `table` is a reference.
+/// Sets the globals that library code sees. `table` is a Lua registry reference.
 void ScriptRunner::show_to_libraries(int table) {
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, table);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, library_globals_);
@@ -114,13 +115,13 @@ LibraryFunction& ScriptRunner::next_function() {
   return next_function_;
 }
 
-/// Runs on the script's own stack.
+/// Runs on the script's fiber.
 const char* ScriptRunner::add_function(lua_State* lua) {
   const std::string& name = next_function_.name;
   if (const char* flaw = flaw_of_name(name); flaw != nullptr) {
     return flaw;
   }
-  // Calls name functions in any case.
+  // Function names are case-insensitive.
   if (std::any_of(functions_.begin(), functions_.end(), [&](const LibraryFunction& other) {
         return equals_ignoring_case(other.name, name);
       })) {
@@ -128,7 +129,7 @@ const char* ScriptRunner::add_function(lua_State* lua) {
   }
   functions_bytes_ += name.size() + next_function_.description.value_or("").size();
   if (functions_.size() == kFunctionsMax || functions_bytes_ > kFunctionsBytesMax) {
-    return "The library has too many functions, or describes them at too much length";
+    return "The library has too many functions (over 10000), or their names and descriptions exceed 1 MB";
   }
   lua_rawgeti(lua, LUA_REGISTRYINDEX, callbacks_);
   lua_pushvalue(lua, 2);

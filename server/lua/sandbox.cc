@@ -36,12 +36,13 @@ int refuse_unknown_global(lua_State* lua) {
                     lua_tostring(lua, -1));
 }
 
-/// Goes on in the function that it was made around.
+/// Calls the wrapped C function, which is the first upvalue.
 int go_on(lua_State* lua) {
   return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
-/// Of functions that change their first argument without asking its metatable.
+/// Wraps functions that modify a table without consulting its metatable, so that they reject
+/// read-only tables.
 int change_table(lua_State* lua) {
   if (sandbox_of(lua).is_locked(lua, 1)) {
     lua_pushstring(lua, kReadonly);
@@ -50,7 +51,8 @@ int change_table(lua_State* lua) {
   return go_on(lua);
 }
 
-/// Of functions that look past the metatable.
+/// Wraps functions that read a table without consulting its metatable, so that they see through
+/// proxies.
 int look_at_table(lua_State* lua) {
   sandbox_of(lua).unveil(lua, 1);
   return go_on(lua);
@@ -64,8 +66,8 @@ int walk_table(lua_State* lua) {
   return 3;
 }
 
-/// The matcher calls itself for each part of a pattern that may repeat, and would leave its stack
-/// in the end.
+/// Rejects patterns with too many quantifiers. The matcher recurses for each one and would overflow
+/// the stack.
 int match_pattern(lua_State* lua) {
   constexpr std::string_view kRepeats = "*+-?";
   constexpr int64_t kRepeatsMax = 5000;
@@ -85,7 +87,8 @@ int find_text(lua_State* lua) {
   return is_plain ? go_on(lua) : match_pattern(lua);
 }
 
-/// Lua's own would add nothing two billion times, and no bound on memory would stop it.
+/// Short-circuits string.rep() for an empty string. Lua could otherwise loop two billion times
+/// without reaching the memory limit.
 int repeat_text(lua_State* lua) {
   if (lua_type(lua, 1) == LUA_TSTRING && lua_objlen(lua, 1) == 0 && lua_isnumber(lua, 2) != 0) {
     lua_settop(lua, 1);
@@ -107,13 +110,14 @@ int collect_garbage(lua_State* lua) {
   return 1;
 }
 
-// Lua trusts what was compiled before, so only text is taken.
+// Lua does not verify bytecode, so only source text is accepted.
 constexpr const char* kOnlyText = "unexpected symbol near '<\\27>'";
 
 int load_string(lua_State* lua) {
   size_t size = 0;
   const char* code = luaL_checklstring(lua, 1, &size);
-  // Lua's parser doesn't keep the name from its collector, so it stays on the stack.
+  // Keep the chunk name on the stack, because Lua's parser does not protect it from garbage
+  // collection.
   lua_pushstring(lua, luaL_optstring(lua, 2, code));
   if (size > 0 && code[0] == LUA_SIGNATURE[0]) {
     lua_pushnil(lua);
@@ -128,7 +132,7 @@ int load_string(lua_State* lua) {
   return 2;
 }
 
-/// Lua's own takes counts that leave its stack.
+/// Replaces unpack(), because Lua's version accepts ranges that overflow the stack.
 int unpack_table(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const lua_Integer first = luaL_optinteger(lua, 2, 1);
@@ -146,8 +150,8 @@ int unpack_table(lua_State* lua) {
   return static_cast<int>(count);
 }
 
-/// The library takes the number of digits modulo 2^32, and writes before its buffer where that is
-/// the lowest integer.
+/// Clamps the digit count of bit.tohex(). The library reduces it modulo 2^32, and writes out of
+/// bounds if the result is INT_MIN.
 int bits_to_hex(lua_State* lua) {
   if (lua_isnumber(lua, 2) != 0) {
     constexpr lua_Number kRange = 4294967296.0;
@@ -169,7 +173,7 @@ const char* read_piece(lua_State* lua, void* is_first, size_t* size) {
   if (lua_isstring(lua, -1) == 0) {
     luaL_error(lua, "reader function must return a string");
   }
-  lua_replace(lua, 3);  // where the collector sees it
+  lua_replace(lua, 3);  // Keeps the string from being garbage collected.
   const char* piece = lua_tolstring(lua, 3, size);
   if (*static_cast<bool*>(is_first) && *size > 0) {
     *static_cast<bool*>(is_first) = false;
@@ -184,7 +188,7 @@ int load_pieces(lua_State* lua) {
   const char* name = luaL_optstring(lua, 2, "=(load)");
   luaL_checktype(lua, 1, LUA_TFUNCTION);
   lua_settop(lua, 3);
-  lua_pushstring(lua, name);  // see load_string()
+  lua_pushstring(lua, name);  // Protects the chunk name from garbage collection.
   bool is_first = true;
   if (lua_load(lua, read_piece, &is_first, name) == 0) {
     return 1;
@@ -194,7 +198,7 @@ int load_pieces(lua_State* lua) {
   return 2;
 }
 
-/// As in Redis: of an error that has a text in `err` that alone is told.
+/// Replaces pcall(). As in Redis, an error table is reduced to the string in its `err` field.
 int catch_errors(lua_State* lua) {
   luaL_checkany(lua, 1);
   const int arguments = lua_gettop(lua) - 1;
@@ -213,8 +217,8 @@ int catch_errors(lua_State* lua) {
   return 2;
 }
 
-/// Lua runs no hook while a handler runs for an error that was raised in one, so a script that is
-/// ended has its own no more: it might never return.
+/// Skips the xpcall() handler of an aborted script. Lua disables hooks while it handles an error
+/// raised by a hook, so the handler could run forever.
 int handle_error(lua_State* lua) {
   if (ScriptEngine::of(lua).running().is_aborted()) {
     return 1;
@@ -238,7 +242,7 @@ int call_with_handler(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-/// Unknown fields of the table on top are errors from now on.
+/// Makes reading an undefined field of the table on top of the stack an error.
 void refuse_unknown(lua_State* lua) {
   lua_createtable(lua, 0, 1);
   lua_pushcfunction(lua, refuse_unknown_global);
@@ -299,7 +303,7 @@ void Sandbox::open_libraries(lua_State* lua) {
   }
 }
 
-/// Of the globals on top.
+/// Replaces the unsafe functions in the globals on top of the stack.
 void Sandbox::guard_functions(lua_State* lua) {
   wrap(lua, "next", look_at_table);
   lua_getfield(lua, -1, "next");
@@ -345,7 +349,8 @@ void Sandbox::renew_json(lua_State* lua) {
   lua_pushliteral(lua, "cjson");
   lua_rawget(lua, -2);
   const auto old = locked_.find(lua_topointer(lua, -1));
-  if (old != locked_.end()) {  // its place in memory may become that of a script's table
+  // Forget the old proxy, because a script's table may reuse its address.
+  if (old != locked_.end()) {
     luaL_unref(lua, LUA_REGISTRYINDEX, old->second);
     locked_.erase(old);
   }
@@ -356,7 +361,7 @@ void Sandbox::renew_json(lua_State* lua) {
   lua_rawset(lua, -3);
 }
 
-/// Puts a locked table that shows it in place of the one on top.
+/// Replaces the table on top of the stack with a read-only proxy for it.
 void Sandbox::lock(lua_State* lua) {
   lua_newtable(lua);
   lua_createtable(lua, 0, 3);
@@ -376,7 +381,7 @@ void Sandbox::lock(lua_State* lua) {
   locked_.emplace(lua_topointer(lua, -1), shown);
 }
 
-/// Each table among the globals on top, but for these themselves.
+/// Makes each library table in the globals on top of the stack read-only.
 void Sandbox::lock_fields(lua_State* lua) {
   for (const char* name :
        {"bit", "cmsgpack", "coroutine", "math", "redis", "string", "struct", "table"}) {

@@ -6,31 +6,32 @@ struct lua_State;
 
 namespace kindred {
 
-/// What scripts find: Redis's libraries, in tables that none can change. Lua 5.1 has no such
-/// tables, so each is an empty one that shows another and takes nothing; functions that look past
-/// that are replaced.
+/// The environment of scripts, in which Redis's libraries are read-only. Lua 5.1 has no read-only
+/// tables, so each table is hidden behind an empty proxy that forwards reads and rejects writes.
+/// Functions that bypass metatables are replaced.
 class Sandbox {
  public:
   explicit Sandbox(lua_State* lua);
   Sandbox(const Sandbox&) = delete;
   Sandbox& operator=(const Sandbox&) = delete;
 
-  /// Pushes a new table of globals that can't be changed, and below it the one that it shows, where
-  /// a script's KEYS and ARGV go.
+  /// Pushes a new table of globals, and then its read-only proxy. KEYS and ARGV go into the
+  /// underlying table.
   void push_globals(lua_State* lua);
 
-  /// Pushes an environment for the code of libraries, which shows nothing yet and can't be changed.
+  /// Pushes a read-only environment for function libraries. It is empty until show() is called.
   void push_library_globals(lua_State* lua);
-  /// The library globals on top show the table below them from now on. Pops both.
+  /// Makes the library environment on top of the stack forward reads to the table below it. Pops
+  /// both.
   static void show(lua_State* lua);
-  /// Pushes what they show while a library loads.
+  /// Pushes the globals that a library sees while it loads.
   void push_registration(lua_State* lua) const;
 
   bool is_locked(lua_State* lua, int index) const;
-  /// The table at `index`, or what it shows, takes its place.
+  /// If the value at `index` is a read-only proxy, replaces it with the underlying table.
   void unveil(lua_State* lua, int index) const;
 
-  /// Puts a new cjson among the globals on top, with the settings that it has at first.
+  /// Installs a new cjson with default settings in the globals on top of the stack.
   void renew_json(lua_State* lua);
 
  private:
@@ -40,10 +41,11 @@ class Sandbox {
   void lock_fields(lua_State* lua);
   void make_registration(lua_State* lua);
 
-  boost::container::flat_map<const void*, int> locked_;  // what each shows: a reference
-  int guard_ = 0;         // what getmetatable() tells of a locked table
-  int library_ = 0;       // the globals that all scripts have
-  int registration_ = 0;  // those of a library that loads
+  /// Maps each proxy to a registry reference to its underlying table.
+  boost::container::flat_map<const void*, int> locked_;
+  int guard_ = 0;  // A registry reference to the table that getmetatable() returns for a proxy.
+  int library_ = 0;  // A registry reference to the globals that all scripts share.
+  int registration_ = 0;  // A registry reference to the globals for loading a library.
 };
 
 }  // namespace kindred

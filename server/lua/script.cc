@@ -36,7 +36,7 @@ bool read_flags(std::string_view names, ScriptFlags* flags, std::string* error) 
   }
 }
 
-/// Reads the first line.
+/// Parses the shebang line, if there is one.
 bool read_header(Script* script, std::string* error) {
   const std::string_view body = script->body;
   if (!body.starts_with("#!")) {

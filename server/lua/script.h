@@ -8,35 +8,35 @@
 
 namespace kindred {
 
-/// What the first line of a script says of it, "#!lua flags=...".
+/// The flags from a script's shebang line, "#!lua flags=...".
 struct ScriptFlags {
-  bool are_given = false;  // there is such a line
+  bool are_given = false;  // Whether the script has a shebang line.
   bool no_writes = false;
   bool allow_oom = false;
   bool allow_stale = false;
   bool no_cluster = false;
   bool allow_cross_slot_keys = false;
 };
-/// Sets the flag of that name. False where there is none.
+/// Sets the named flag. Returns false if the name is unknown.
 [[nodiscard]] bool set_flag(std::string_view name, ScriptFlags* flags);
-/// The names of those that are set, as Redis lists them.
+/// Returns the names of the flags that are set, in Redis's order.
 [[nodiscard]] std::vector<std::string_view> names_of(const ScriptFlags& flags);
 
-/// The text of a script, and what is known of it. Any thread.
+/// A script's source and metadata. It is immutable and shared between threads.
 struct Script {
-  std::string sha;  // 40 hexadecimal digits, small letters
+  std::string sha;  // The SHA-1 digest as 40 lowercase hexadecimal digits.
   std::string body;
-  size_t header_bytes = 0;  // before the line's end, which stays: so lines keep their numbers
+  /// The length of the shebang line. Its newline stays in code() to preserve line numbers.
+  size_t header_bytes = 0;
   ScriptFlags flags;
 
   std::string_view code() const { return std::string_view(body).substr(header_bytes); }
 };
 
-/// SHA-1 in hexadecimal digits.
+/// Returns the SHA-1 digest of `bytes` in hexadecimal.
 [[nodiscard]] std::string sha1_hex(std::string_view bytes);
 
-/// The script of that text. Null, with Redis's words for it in `error`, where its first line is
-/// none.
+/// Creates a script from its source. Returns null and sets `error` if the shebang line is invalid.
 [[nodiscard]] std::shared_ptr<const Script> make_script(std::string_view body, std::string* error);
 
 }  // namespace kindred

@@ -1,8 +1,8 @@
 #pragma once
 
-/// Deliberate bugs in the rules of scripts and functions (docs/bug-bank.md). The simulator runs no
-/// Lua, so a test catches each, which the environment variable KINDRED_BUG tells its name. In a
-/// normal build KINDRED_SCRIPT_BUG(name) is the constant false.
+/// Deliberate bugs in the handling of scripts and functions (docs/bug-bank.md). The simulator runs
+/// no Lua, so ordinary tests catch these. The environment variable KINDRED_BUG selects the active
+/// bug. In a normal build, KINDRED_SCRIPT_BUG(name) is the constant false.
 #ifdef KINDRED_BUG_BANK
 #include <cstdlib>
 #include <string_view>

@@ -11,10 +11,10 @@ namespace kindred {
 
 namespace {
 
-/// Then that of the flush, that of each script, and a checksum of these.
+/// This line precedes the flush timestamp, the timestamp of each script, and their checksum.
 constexpr std::string_view kStampsLine = "stamps\n";
 
-/// Takes the next script off a file; null where its bytes are damaged.
+/// Consumes the next script from `file`. Returns null if no valid script follows.
 ScriptStore::Known next_script(std::string_view* file) {
   const size_t line = file->find('\n');
   const size_t blank = file->find(' ');

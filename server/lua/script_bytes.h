@@ -8,10 +8,12 @@
 
 namespace kindred {
 
-/// The file of a node's scripts: of each a line with its digest and size, and its text. Then the
-/// stamps, at which earlier versions stop reading. Empty where nothing was ever loaded or flushed.
+/// Encodes the node's scripts file. Each script is stored as a line with its digest and size,
+/// followed by its source. The timestamps come last, so that older versions can ignore them. The
+/// result is empty if nothing was ever loaded or flushed.
 [[nodiscard]] std::string encode_scripts_file(const ScriptStore::Kept& kept);
-/// Returns how many of its first bytes are sound. Scripts whose stamps are missing get the lowest.
+/// Decodes the scripts file and returns the length of its valid prefix. Scripts whose timestamps
+/// are missing get the lowest timestamp.
 [[nodiscard]] size_t decode_scripts_file(std::string_view file, ScriptStore::Kept* kept);
 
 }  // namespace kindred

@@ -15,8 +15,8 @@ namespace {
 constexpr size_t kBytesMax = size_t{64} << 20;
 constexpr size_t kScriptsMax = 10'000;
 constexpr size_t kShaDigits = 40;
-/// No node is told that a script was loaded once more. Its new stamp lies so far back that it is
-/// below a later flush by a slower clock.
+/// Reloading a script is not announced to other nodes. Its timestamp is therefore backdated by this
+/// much, so that a later flush from a node with a slower clock still removes it.
 constexpr uint64_t kLoadedAgainBackMs = 1000;
 
 size_t script_bytes_of(const Script& script) {
@@ -135,7 +135,7 @@ bool ScriptStore::put(Known script, uint64_t stamp_ms) {
   if (bytes_ <= kBytesMax && entries_.size() <= kScriptsMax) {
     return true;
   }
-  // All others stay.
+  // The remaining scripts cannot be evicted, so reject the new one.
   if (entry.stamp_ms == 0) {
     uses_.erase(entry.use);
   }
@@ -144,7 +144,7 @@ bool ScriptStore::put(Known script, uint64_t stamp_ms) {
   return false;
 }
 
-/// But for the one that was used last.
+/// Evicts the least recently used scripts until the cache fits. The newest is never evicted.
 void ScriptStore::forget_unused() {
   while ((bytes_ > kBytesMax || entries_.size() > kScriptsMax) && uses_.size() > 1) {
     const auto unused = entries_.find(uses_.back());

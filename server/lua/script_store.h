@@ -14,29 +14,31 @@
 
 namespace kindred {
 
-/// The scripts that a node knows, whoever brought them. Of those that came with EVAL the ones used
-/// last stay. Those that SCRIPT LOAD brought to any node are kept: each has a stamp, and counts
-/// while that is above the stamp of the last SCRIPT FLUSH. So nodes may hear of both in any order
-/// (docs/design/scripts.md). Stamps and times are the cluster's. Any thread.
+/// A node's script cache. Thread-safe.
+///
+/// Scripts from EVAL are evicted in LRU order. Scripts from a SCRIPT LOAD on any node are
+/// persistent. Each has a cluster clock timestamp, and is valid while that is later than the last
+/// SCRIPT FLUSH. Nodes can therefore receive loads and flushes in any order
+/// (docs/design/scripts.md).
 class ScriptStore {
  public:
   using Known = std::shared_ptr<const Script>;
 
-  /// `sha` in any case. Null where it is unknown.
+  /// Looks up a script by its SHA-1, ignoring case. Returns null if it is unknown.
   [[nodiscard]] Known find(std::string_view sha);
   [[nodiscard]] bool has(std::string_view sha);
-  /// 0 where it is not kept.
+  /// Returns the script's load timestamp, or 0 if it is not persistent.
   [[nodiscard]] uint64_t stamp_of(std::string_view sha);
   [[nodiscard]] bool keeps(std::string_view sha) { return stamp_of(sha) != 0; }
 
-  /// EVAL. False where those that are kept leave no room.
+  /// Caches a script for EVAL. Returns false if the persistent scripts leave no space for it.
   [[nodiscard]] bool add(Known script);
-  /// SCRIPT LOAD; the same.
+  /// Adds a persistent script for SCRIPT LOAD. Returns false if there is no space for it.
   [[nodiscard]] bool load(Known script, uint64_t now_ms);
-  /// SCRIPT FLUSH.
+  /// Removes all scripts, for SCRIPT FLUSH.
   void flush(uint64_t now_ms);
 
-  // What nodes tell each other, and save.
+  // Persistence and synchronisation between nodes.
 
   struct Stamped {
     Known script;
@@ -48,13 +50,13 @@ class ScriptStore {
   };
   [[nodiscard]] Kept kept();
   [[nodiscard]] uint64_t flushed_ms();
-  /// Equal where both keep the same scripts, and know of the same flush.
+  /// Returns a hash that is equal on nodes with the same persistent scripts and flush timestamp.
   [[nodiscard]] uint64_t digest();
-  /// A script with a shorter text can still be kept.
+  /// Returns the remaining capacity. A script fits if its source is shorter than this.
   [[nodiscard]] size_t room_bytes();
-  /// Whether it is kept now.
+  /// Merges a script from another node or from disk. Returns whether it is now stored.
   bool hear(Stamped told);
-  /// Whether that was news.
+  /// Merges a flush from another node or from disk. Returns whether it was newer than the last one.
   bool hear_flush(uint64_t flushed_ms);
 
   size_t size();
@@ -63,10 +65,12 @@ class ScriptStore {
  private:
   struct Entry {
     Known script;
-    uint64_t stamp_ms = 0;                      // 0: it is not kept
-    std::list<std::string_view>::iterator use;  // of such a one
+    uint64_t stamp_ms = 0;  // The load timestamp, or 0 for a script that can be evicted.
+    /// The position in `uses_`, valid only if the script can be evicted.
+    std::list<std::string_view>::iterator use;
   };
-  using Entries = std::unordered_map<std::string_view, Entry>;  // by the script's own sha
+  /// The keys point into the scripts' own SHA-1 strings.
+  using Entries = std::unordered_map<std::string_view, Entry>;
 
   Entries::iterator find_entry(std::string_view sha);
   bool put(Known script, uint64_t stamp_ms);
@@ -75,10 +79,10 @@ class ScriptStore {
 
   std::mutex mutex_;
   Entries entries_;
-  std::list<std::string_view> uses_;  // the last one first
+  std::list<std::string_view> uses_;  // The evictable scripts, most recently used first.
   size_t bytes_ = 0;
   uint64_t flushed_ms_ = 0;
-  uint64_t highest_ms_ = 0;  // of all stamps of scripts
+  uint64_t highest_ms_ = 0;  // The highest timestamp of any script.
 };
 
 }  // namespace kindred

@@ -4,7 +4,7 @@ namespace kindred {
 
 namespace {
 
-/// Pushes "ERR " and what tostring() makes of the value.
+/// Pushes "ERR " followed by the value as tostring() would format it.
 void push_text(lua_State* lua, int index) {
   lua_pushliteral(lua, "ERR ");
   if (lua_isstring(lua, index) != 0) {

@@ -6,16 +6,16 @@
 
 namespace kindred {
 
-// What runners put on Lua's stack, and find there.
+// Helpers for the Lua stack.
 
-/// Handles errors for lua_pcall(): makes a table of what was raised, with the place in the script.
+/// The error handler for lua_pcall(). It converts the error to a table with its source and line.
 int describe_error(lua_State* lua);
 
-/// Pushes a table of them.
+/// Pushes the strings as a Lua array.
 void push_strings(lua_State* lua, std::span<const std::string_view> strings);
 
-/// The field of the table on top as text; empty where there is none. Leaves it on the stack. Asks
-/// no metatable, as no code of the script's may run here.
+/// Pushes a field of the table on top of the stack and returns it as text, or an empty string if it
+/// is missing. It bypasses metatables, because no script code may run here.
 std::string_view text_field(lua_State* lua, const char* name);
 
 }  // namespace kindred

@@ -1,5 +1,5 @@
-// C structures as bytes, as Redis's scripts have them.
-// Source: http://www.inf.puc-rio.br/~roberto/struct/.
+// The struct library of Redis scripts, which packs C structures. Source:
+// http://www.inf.puc-rio.br/~roberto/struct/.
 #include <algorithm>
 #include <bit>
 #include <climits>
@@ -21,7 +21,7 @@ bool is_digit(char c) {
 struct Item {
   char option = '\0';
   size_t size = 0;
-  size_t padding = 0;  // bytes before it
+  size_t padding = 0;  // The number of alignment bytes before the item.
 
   bool is_integer() const {
     return std::string_view("bBhHlLTiI").find(option) != std::string_view::npos;
@@ -32,7 +32,8 @@ struct Item {
   }
 };
 
-/// Reads a format item by item. It holds nothing, so that an error of Lua's may pass it by.
+/// Parses a format string item by item. It owns no resources, because Lua errors unwind with
+/// longjmp.
 class Format {
  public:
   Format(lua_State* lua, const char* text) : lua_(lua), next_(text) {}
@@ -40,7 +41,7 @@ class Format {
   bool is_big_endian() const { return is_big_endian_; }
   bool at_end() const { return *next_ == '\0'; }
 
-  /// An item that lies at `position`, or one that changes how the others are read.
+  /// Returns the next item, aligned for offset `position`. Control options are applied immediately.
   Item next(size_t position) {
     Item item;
     item.option = *next_++;
@@ -143,7 +144,7 @@ uint64_t read_number(std::string_view bytes, bool is_big_endian) {
   return bits;
 }
 
-/// As C converts on x86, where what doesn't fit has no meaning.
+/// Converts a number to an integer as x86 does. In C, an out-of-range conversion is undefined.
 uint64_t integer_bits_of(lua_Number number) {
   constexpr lua_Number kSignedEnd = 9223372036854775808.0;
   if (number >= kSignedEnd && number < 2 * kSignedEnd) {
@@ -155,7 +156,7 @@ uint64_t integer_bits_of(lua_Number number) {
 
 int struct_pack(lua_State* lua) {
   Format format(lua, luaL_checkstring(lua, 1));
-  lua_pushnil(lua);  // between the arguments and the buffer
+  lua_pushnil(lua);  // Separates the arguments from the buffer's stack slots.
   luaL_Buffer out;
   luaL_buffinit(lua, &out);
   size_t written = 0;

@@ -10,7 +10,8 @@ namespace {
 
 // --- replies to values ---
 
-/// Reads a reply that this node wrote. Holds nothing, so that an error of Lua's may pass it by.
+/// Parses a trusted reply from this node. It owns no resources, because Lua errors unwind with
+/// longjmp.
 class ReplyPusher {
  public:
   ReplyPusher(lua_State* lua, std::string_view reply) : lua_(lua), rest_(reply) {}
@@ -63,7 +64,7 @@ class ReplyPusher {
     return bytes;
   }
 
-  /// The line ends with CR, which ends the number.
+  /// The CR that follows the line terminates the number.
   static int64_t number_in(std::string_view line) { return std::strtoll(line.data(), nullptr, 10); }
 
   void push_bytes(std::string_view bytes) { lua_pushlstring(lua_, bytes.data(), bytes.size()); }
@@ -76,7 +77,7 @@ class ReplyPusher {
 
   void push_failure(std::string_view line) {
     push_field("err", line);
-    // As Redis: its own code leaves this mark.
+    // Redis sets this field too, and scripts can see it.
     lua_pushboolean(lua_, 1);
     lua_setfield(lua_, -2, "ignore_error_stats_update");
   }
@@ -126,7 +127,7 @@ class ReplyPusher {
 
   void push_verbatim(std::string_view line) {
     const std::string_view bytes = take_bytes(number_in(line));
-    constexpr size_t kFormatBytes = 3;  // and a colon
+    constexpr size_t kFormatBytes = 3;  // A colon follows the format.
     lua_createtable(lua_, 0, 1);
     push_field("string", bytes.substr(kFormatBytes + 1));
     push_bytes(bytes.substr(0, kFormatBytes));
@@ -140,7 +141,7 @@ class ReplyPusher {
 
 // --- values to replies ---
 
-/// Pushes the field and returns true if it is of that type.
+/// If the table on top of the stack has a field of this name and type, pushes it and returns true.
 bool has_field(lua_State* lua, const char* name, int type) {
   lua_pushstring(lua, name);
   lua_rawget(lua, -2);
@@ -157,12 +158,12 @@ std::string_view bytes_at(lua_State* lua, int index) {
   return {bytes, size};
 }
 
-/// Up to its first zero byte, as C reads it: Redis does.
+/// Returns the string up to its first NUL byte, as Redis does.
 std::string_view text_at(lua_State* lua, int index) {
   return {lua_tostring(lua, index)};
 }
 
-/// What stands on one line.
+/// Replaces line breaks with spaces.
 std::string one_line(std::string_view text) {
   std::string line(text);
   std::replace_if(
@@ -175,7 +176,8 @@ class ValueWriter {
   ValueWriter(lua_State* lua, RespVersion version, ReplyWriter& reply)
       : lua_(lua), version_(version), reply_(reply) {}
 
-  /// Takes the value on top. A small table may come to any size, as it may hold itself.
+  /// Pops and writes the top value. The output is limited, because a table that contains itself
+  /// could expand without bound.
   void write_all() {
     const size_t begin = reply_.size();
     write();
@@ -228,7 +230,7 @@ class ValueWriter {
     }
   }
 
-  /// As x86 converts: what doesn't fit becomes the lowest number.
+  /// Converts as x86 does, so an out-of-range number becomes INT64_MIN.
   static int64_t to_integer(lua_Number number) {
     constexpr lua_Number kEnd = 9223372036854775808.0;
     return number >= -kEnd && number < kEnd ? static_cast<int64_t>(number) : INT64_MIN;
@@ -284,7 +286,7 @@ class ValueWriter {
     return true;
   }
 
-  /// Of the table on top: its keys, or with their values.
+  /// Writes the table on top of the stack as a map, or only its keys as a set.
   void write_keys(bool with_values) {
     size_t size = 0;
     for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {

@@ -7,18 +7,19 @@
 
 namespace kindred {
 
-// Replies and Lua's values, as Redis turns one into the other.
-// Source: https://redis.io/docs/interact/programmability/lua-api/#data-type-conversion.
+// Converts between RESP replies and Lua values as Redis does. Source:
+// https://redis.io/docs/interact/programmability/lua-api/#data-type-conversion.
 
-/// Pushes what a command replied. It may end by a Lua error, so no caller has anything to destroy.
+/// Pushes a command's reply as a Lua value. It may raise a Lua error, so callers must not hold
+/// objects with destructors.
 void push_reply(lua_State* lua, std::string_view reply);
 
-/// Pushes {err = text}; `text` begins with its code where it begins with '-', else ERR is put
-/// before.
+/// Pushes {err = text}. If `text` starts with '-', it has its own error prefix. Otherwise "ERR " is
+/// prepended.
 void push_error(lua_State* lua, std::string_view text);
 
-/// Takes the value on top of the stack, and writes it as a reply. `version` is what the script set
-/// by redis.setresp(). Needs memory, but raises no error.
+/// Pops a Lua value and writes it as a reply. `version` is the script's redis.setresp() setting. It
+/// may allocate, but never raises a Lua error.
 void write_value(lua_State* lua, RespVersion version, ReplyWriter& reply);
 
 }  // namespace kindred

@@ -1,4 +1,4 @@
-# What nodes tell and ask each other for their clients' sake. No I/O.
+# Pub/Sub queries, keyspace events and cache invalidation between nodes. This module does no I/O.
 kindred_room(kindred_news
   WARM change_feed.cc expiry_votes.cc news_message.cc
   COLD polls.cc

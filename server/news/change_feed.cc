@@ -11,9 +11,10 @@ namespace {
 
 constexpr NodeId kOwnVoter = 0;
 constexpr uint64_t kIdleBeatMs = 1000;
-/// A member that says nothing for so long wants nothing.
+/// A peer's subscription is dropped if it sends no report for this long.
 constexpr uint64_t kInterestMsMax = 60'000;
-/// Well below what a link sends in parts, which later frames would pass.
+/// Reports stay well below the size at which links split frames, because later frames can overtake
+/// a split frame.
 constexpr size_t kReportBytes = size_t{64} << 10;
 constexpr size_t kBytesAroundChange = 48;
 constexpr size_t kRepeatBytesMax = size_t{16} << 20;
@@ -36,7 +37,7 @@ void ChangeFeed::set_peers(const std::vector<NewsPeer>& peers, Now now) {
   }
   for (const NewsPeer& member : peers) {
     Peer& peer = peers_[member.id];
-    // One that has started knows nothing of the others' interests: this makes them tell it.
+    // A peer that has just started does not know this node's subscription, so send it a report.
     if (std::exchange(peer.member, member) != member && member.is_up) {
       report(peer, {}, now);
     }
@@ -159,7 +160,7 @@ void ChangeFeed::count_votes(NodeId voter, const std::vector<ExpiryVote>& votes,
 void ChangeFeed::receive(NodeId from, ChangeReport told, Now now) {
   const auto found = peers_.find(from);
   if (found == peers_.end()) {
-    return;  // it is asked when the document has it
+    return;  // Reports are exchanged once the sender appears in the cluster configuration.
   }
   Peer& peer = found->second;
   const bool follows = told.run == peer.run && told.sequence == peer.received + 1;
@@ -195,7 +196,8 @@ void ChangeFeed::receive(NodeId from, ChangeReport told, Now now) {
   }
 }
 
-/// And once more a little later: among what is missing may be writes that were not settled.
+/// Invalidates all client-side caches now and again shortly afterwards, because the missed changes
+/// may include writes that are not yet visible to all reads.
 void ChangeFeed::drop_caches(Now now) {
   if (has_caches_) {
     drops_again_ms_ = ms_of(now) + kRepeatMs;
@@ -232,7 +234,7 @@ void ChangeFeed::tick(Now now) {
     if (now_ms >= peer.sent_ms + (peer.interest.tracks ? kBeatMs : kIdleBeatMs)) {
       report(peer, {}, now);
     }
-    // What one writes that is down for all is told when it reaches the copies.
+    // Ignore a peer that all nodes see as down. Replicas report its writes when they receive them.
     const bool may_write = peer.member.is_up || now_ms < peer.up_for_others_until_ms || !hears_any;
     any_unheard = any_unheard || (may_write && (!peer.tells_keys || is_silent(peer)));
   }

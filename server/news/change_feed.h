@@ -12,47 +12,54 @@
 
 namespace kindred {
 
-/// What a ChangeFeed can make happen. Must not call back into it.
+/// The interface through which a ChangeFeed performs I/O. Implementations must not call back into
+/// the feed.
 class ChangeFeedPorts {
  public:
   virtual ~ChangeFeedPorts() = default;
-  /// `message`: of encode_news(). May be lost.
+  /// Sends a message produced by encode_news(). Delivery is not guaranteed.
   virtual void send_news(NodeId to, std::string_view message) = 0;
-  /// To this node's clients. It has no votes.
+  /// Delivers changes to this node's clients. `changes` contains no expiry votes.
   virtual void deliver(Changes changes) = 0;
-  /// What any node wants of this one from now on; see kWantChangedKeys.
+  /// Sets the kinds of change that workers must collect, as a mask (see kWantChangedKeys).
   virtual void gather(uint32_t wanted) = 0;
-  /// A CONFIG SET at another node gave notify-keyspace-events these classes.
+  /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
   virtual void adopt_classes(uint32_t classes) = 0;
-  /// Whether cluster clients find the key at this node.
+  /// Returns whether CLUSTER SLOTS directs clients to this node for the key.
   virtual bool is_shown_here(uint8_t database, std::string_view key) = 0;
 };
 
-/// Brings a node's changes of keys to the nodes that want them, and theirs to its clients. Where
-/// some may have been lost, caches are told to drop everything. docs/design/news.md. One thread.
+/// Sends this node's key changes to the nodes that want them, and delivers their changes to local
+/// clients. If changes may have been lost, client-side caches are invalidated completely. This
+/// class is not thread-safe. See docs/design/news.md.
 class ChangeFeed {
  public:
-  static constexpr uint64_t kBeatMs = 250;      // between reports to a node that tracks, at most
-  static constexpr uint64_t kSilenceMs = 1000;  // without a report: its changes may be missing
-  static constexpr uint64_t kRepeatMs = 1000;   // then what was not settled is told again
+  /// The maximum interval between reports to a node that has tracking clients.
+  static constexpr uint64_t kBeatMs = 250;
+  /// If a peer sends no report for this long, some of its changes may have been missed.
+  static constexpr uint64_t kSilenceMs = 1000;
+  /// The delay before a key is invalidated again if its change was not yet visible to all reads.
+  static constexpr uint64_t kRepeatMs = 1000;
 
-  /// `ports` outlives the feed. `run` differs from run to run.
+  /// `ports` must outlive the feed. `run` must be different each time the process starts.
   ChangeFeed(ChangeFeedPorts& ports, uint64_t run) : ports_(ports), run_(run) {}
 
   void set_peers(const std::vector<NewsPeer>& peers, Now now);
-  /// notify-keyspace-events. `for_all`: the other nodes take it over.
+  /// Sets notify-keyspace-events. If `for_all` is true, the other nodes adopt the value too.
   void set_classes(uint32_t classes, bool for_all, Now now);
-  /// False: clients hear only of what was asked at this node (pubsub-scope).
+  /// Applies pubsub-scope. If `hears` is false, clients receive only this node's keyspace events.
   void set_hears_cluster(bool hears) { hears_cluster_ = hears; }
-  /// Whether a client tracks, or is about to.
+  /// Records whether any local client has enabled CLIENT TRACKING or is about to.
   void set_tracks(bool tracks, Now now);
-  /// The peers have had their time to hear of that: a cache may hold something from now on.
+  /// Records that peers have had time to learn that tracking is on, so clients may now cache
+  /// values.
   void note_caches_fill() { has_caches_ = own_.tracks; }
 
-  /// What happened at this node. Of it only the votes come back by deliver(), as expired keys.
+  /// Sends local changes to interested peers, and calls deliver() for any expiries that the votes
+  /// in `changes` confirm. The caller delivers the other changes locally.
   void tell(const Changes& changes, Now now);
   void receive(NodeId from, ChangeReport told, Now now);
-  /// Several times in kBeatMs while it is not idle.
+  /// Runs timed work. Call this several times per `kBeatMs` unless is_idle() is true.
   void tick(Now now);
   bool is_idle() const { return wanted_ == 0 && own_ == Interest{} && repeats_.empty(); }
 
@@ -60,12 +67,13 @@ class ChangeFeed {
   struct Peer {
     NewsPeer member;
     Interest interest;
-    uint64_t sent = 0;  // the last sequence
+    uint64_t sent = 0;  // The sequence number of the last report sent.
     uint64_t sent_ms = 0;
     uint64_t run = 0;
     uint64_t received = 0;
     uint64_t heard_ms = 0;
-    bool tells_keys = false;  // it knew that this node tracks, by its last report
+    /// True if the peer's last report showed that it knows this node has tracking clients.
+    bool tells_keys = false;
     uint64_t up_for_others_until_ms = 0;
   };
   struct Repeat {
@@ -91,8 +99,9 @@ class ChangeFeed {
   ExpiryVotes votes_;
   std::deque<Repeat> repeats_;
   size_t repeat_bytes_ = 0;
-  uint64_t repeats_all_until_ms_ = 0;  // there were too many to keep; 0: there were not
-  uint64_t drops_again_ms_ = 0;        // 0: caches were not dropped lately
+  /// If `repeats_` overflowed, all keys are invalidated until this time. Otherwise it is 0.
+  uint64_t repeats_all_until_ms_ = 0;
+  uint64_t drops_again_ms_ = 0;  // When to repeat a full cache invalidation, or 0 if none is due.
 };
 
 }  // namespace kindred

@@ -6,29 +6,30 @@
 
 namespace kindred {
 
-/// What is wanted of changes: event_class bits, and this one for the keys that clients' caches
-/// drop.
+/// A mask of wanted changes consists of `event_class` bits and this bit, which requests the keys to
+/// invalidate in client-side caches.
 inline constexpr uint32_t kWantChangedKeys = 1U << 31;
 
-/// A keyspace event. Keys are names and databases are numbers, here and below.
+/// A keyspace event. In this file, keys and database numbers are the ones that clients see.
 struct KeyEvent {
   uint8_t database = 0;
   std::string key;
-  std::string name;  // "set"
+  std::string name;  // The event name, such as "set".
   uint32_t event_class = 0;
   friend bool operator==(const KeyEvent&, const KeyEvent&) = default;
 };
 
-/// A key that caches must drop, in whichever database: as in Redis.
+/// A key to invalidate in client-side caches. As in Redis, invalidation ignores the database.
 struct ChangedKey {
   std::string key;
-  // These two stay at the node.
-  uint64_t client_id = 0;  // that wrote it; 0: none
-  bool is_settled = true;  // every read from now on shows the change
+  // The next two fields are not sent to other nodes.
+  uint64_t client_id = 0;  // The client that wrote the key, or 0 for none.
+  bool is_settled = true;  // True if all later reads are guaranteed to see the change.
   friend bool operator==(const ChangedKey&, const ChangedKey&) = default;
 };
 
-/// One copy's word that a key died by time. It did once `needed` nodes have said so.
+/// One replica's report that a key has expired. The expiry is confirmed once `needed` nodes have
+/// reported it.
 struct ExpiryVote {
   uint8_t database = 0;
   std::string key;
@@ -37,12 +38,12 @@ struct ExpiryVote {
   friend bool operator==(const ExpiryVote&, const ExpiryVote&) = default;
 };
 
-/// What happened in one turn of a worker. Votes count before the events.
+/// The changes from one event loop iteration of a worker. Votes are processed before events.
 struct Changes {
   std::vector<ExpiryVote> votes;
   std::vector<KeyEvent> events;
   std::vector<ChangedKey> keys;
-  bool all_keys = false;  // any key may have changed
+  bool all_keys = false;  // True if any key may have changed.
 
   bool empty() const { return votes.empty() && events.empty() && keys.empty() && !all_keys; }
   friend bool operator==(const Changes&, const Changes&) = default;

@@ -11,14 +11,15 @@
 
 namespace kindred {
 
-/// Counts the copies that say that a key has expired, so that it is told once, and not by a copy
-/// that missed a later write. Times are of the cluster's clock.
+/// Counts the replicas that report a key as expired. This ensures that the event is published once,
+/// and not merely because one replica missed a later write. All times use the cluster clock.
 class ExpiryVotes {
  public:
-  static constexpr uint64_t kLateMsMax = 60'000;  // a vote that comes later after the end is none
-  static constexpr size_t kKeysMax = 500'000;     // then the oldest are forgotten
+  /// A vote is ignored if it arrives more than this long after the expiry time.
+  static constexpr uint64_t kLateMsMax = 60'000;
+  static constexpr size_t kKeysMax = 500'000;  // Beyond this many keys, the oldest are dropped.
 
-  /// True for the one vote that decides it.
+  /// Records a vote. Returns true only for the vote that confirms the expiry.
   [[nodiscard]] bool add(NodeId voter, const ExpiryVote& vote, uint64_t now_ms);
   void forget_old(uint64_t now_ms);
 
@@ -27,8 +28,10 @@ class ExpiryVotes {
     boost::container::small_vector<NodeId, 2> voters;
     bool is_decided = false;
   };
-  std::unordered_map<uint64_t, Votes> votes_;        // by a hash of database, key and time
-  std::deque<std::pair<uint64_t, uint64_t>> order_;  // time and that hash, as they came
+  /// Keyed by a hash of the database, key and expiry time.
+  std::unordered_map<uint64_t, Votes> votes_;
+  /// The expiry time and hash of each entry in `votes_`, in arrival order.
+  std::deque<std::pair<uint64_t, uint64_t>> order_;
 };
 
 }  // namespace kindred

@@ -74,7 +74,7 @@ void write(ByteWriter& writer, const PollAnswer& answer) {
   }
 }
 
-// Braces evaluate from left to right.
+// Braced initializers are evaluated from left to right, so the fields are read in order.
 Interest read_interest(ByteReader& reader) {
   return {reader.u32(), reader.varint(), reader.boolean()};
 }

@@ -19,25 +19,28 @@ struct NewsPeer {
   friend bool operator==(const NewsPeer&, const NewsPeer&) = default;
 };
 
-/// What a node wants to hear of.
+/// Describes the notifications that a node wants to receive.
 struct Interest {
-  uint32_t classes = 0;    // its notify-keyspace-events
-  uint64_t set_stamp = 0;  // of the CONFIG SET that gave them, at whichever node; 0: none did
-  bool tracks = false;     // clients of its keep caches
+  uint32_t classes = 0;  // The node's notify-keyspace-events setting.
+  /// The timestamp of the CONFIG SET that set `classes` on any node, or 0 if there was none.
+  uint64_t set_stamp = 0;
+  bool tracks = false;  // True if the node has clients that use CLIENT TRACKING.
 
-  /// See kWantChangedKeys.
+  /// Returns the mask of wanted changes (see kWantChangedKeys).
   uint32_t wanted() const;
   friend bool operator==(const Interest&, const Interest&) = default;
 };
 
-/// One of a numbered series from one node to another, so that a loss shows.
+/// A batch of changes sent from one node to another. Reports are numbered to detect losses.
 struct ChangeReport {
-  uint64_t run = 0;  // of the sender's process
+  uint64_t run = 0;  // Changes each time the sender restarts.
   uint64_t sequence = 0;
   Interest own;
-  Interest known;  // the receiver's, by which `changes` were chosen
+  /// The receiver's subscription as known to the sender, who used it to filter `changes`.
+  Interest known;
   Changes changes;
-  std::vector<NodeId> peers_up = {};  // as the sender sees them; told to a node that tracks
+  /// The peers that the sender sees as up. Only nodes with tracking clients receive this list.
+  std::vector<NodeId> peers_up = {};
   friend bool operator==(const ChangeReport&, const ChangeReport&) = default;
 };
 struct PollAsk {
@@ -52,10 +55,10 @@ struct PollAnswer {
 };
 using NewsMessage = std::variant<ChangeReport, PollAsk, PollAnswer>;
 
-/// Payloads of frames of kind kPublication, whose first byte tells them from plain publications.
-/// A question's `large_message` is left out: it is to be sent behind these bytes.
+/// Encodes a message for a kPublication frame. The first byte distinguishes it from a plain Pub/Sub
+/// message. A query's `large_message` is omitted, and the caller must send it after these bytes.
 [[nodiscard]] std::string encode_news(const NewsMessage& message);
-/// Nothing for anything else, or malformed.
+/// Decodes a message. Returns nullopt if it is malformed or of another kind.
 [[nodiscard]] std::optional<NewsMessage> decode_news(std::string_view bytes);
 
 }  // namespace kindred

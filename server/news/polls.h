@@ -11,36 +11,38 @@
 
 namespace kindred {
 
-/// What Polls can make happen.
+/// The interface through which Polls reaches other nodes and the local workers.
 class PollPorts {
  public:
   virtual ~PollPorts() = default;
-  /// `message`: of encode_news(). May be lost.
+  /// Sends a message produced by encode_news(). Delivery is not guaranteed.
   virtual void send_news(NodeId to, std::string_view message) = 0;
-  /// The same for a message whose last bytes are many, and owned.
+  /// Sends a message that consists of `begin` followed by the large value `rest`, which must own
+  /// its bytes.
   virtual void send_large_news(NodeId to, std::string_view begin, const Value& rest) {
     send_news(to, std::string(begin).append(rest.bytes()));
   }
-  /// `done` gets the sum over this node's workers, never within the call.
+  /// Queries this node's workers and passes the sum of their answers to `done`, always
+  /// asynchronously.
   virtual void ask_workers(Question question, std::function<void(Tally)> done) = 0;
 };
 
-/// Asks all members that are up, and adds up their answers. A member that lets a poll run out is
-/// still asked, but not waited for until it has answered again. One thread.
+/// Sends a query to all live members and adds up their answers. A member that times out still
+/// receives queries, but is not waited for until it answers again. This class is not thread-safe.
 class Polls {
  public:
-  /// `all_answered`: every member did.
+  /// Receives the result. `all_answered` is true if every member contributed to it.
   using Done = std::function<void(Tally tally, bool all_answered)>;
-  enum class Scope : uint8_t { kCluster, kNode };  // whose answers count
+  enum class Scope : uint8_t { kCluster, kNode };  // Selects whose answers are counted.
 
-  /// `ports` outlives the polls. `first_id` differs from run to run.
+  /// `ports` must outlive this object. `first_id` must be different each time the process starts.
   Polls(PollPorts& ports, uint64_t first_id) : ports_(ports), last_id_(first_id >> 1) {}
 
   void set_peers(const std::vector<NewsPeer>& peers);
   void ask(Question question, Scope scope, uint64_t deadline_ms, Done done);
   void receive(NodeId from, PollAsk ask);
   void receive(NodeId from, const PollAnswer& answer);
-  /// Some twenty times a second while it is not idle.
+  /// Checks for timeouts. Call this about 20 times per second unless is_idle() is true.
   void tick(uint64_t now_ms);
   bool is_idle() const { return polls_.empty(); }
 
@@ -62,7 +64,7 @@ class Polls {
   uint64_t last_id_;
   std::vector<NewsPeer> peers_;
   std::set<NodeId> silent_;
-  std::map<uint64_t, Poll> polls_;  // the oldest first
+  std::map<uint64_t, Poll> polls_;  // Keyed by ID, so the oldest poll comes first.
 };
 
 }  // namespace kindred

@@ -10,34 +10,41 @@
 
 namespace kindred {
 
-/// What every worker of every node in reach is asked (Polls).
+/// A query that Polls sends to every worker of every reachable node. Its arguments are in `words`
+/// and `number`.
 struct Question {
   enum class Kind : uint8_t {
-    kNothing,        // answered once all that was sent before is taken in. With a script's digest:
-                     // how many lack it
-    kPublish,        // channel, message: tells the listeners; how many
-    kReceivers,      // channel: how many would be told
-    kChannels,       // pattern: listeners by channel
-    kListeners,      // channels: the same of these
-    kPatterns,       // listeners by pattern
-    kState,          // how many workers are in each `worker_state`, by the epoch `number`
-    kKillScripts,    // kills busy scripts, or functions if `number` is 1; counts each `kill_result`
-    kBusyFunctions,  // the running time in milliseconds, by the function's description
-    kScriptRuns,     // milliseconds: a leader has run a script of the request `number` for so long
-    kScriptVerdict,  // reason: why that script should be aborted; empty if it should continue
+    /// A barrier that is answered once all earlier messages have been processed. Given a script's
+    /// digest, it counts the workers that lack the script.
+    kNothing,
+    kPublish,  // Takes a channel and a message, publishes the message and counts its receivers.
+    kReceivers,  // Counts the clients that would receive a message on the given channel.
+    kChannels,  // Counts the subscribers of each channel that matches the given pattern.
+    kListeners,  // Counts the subscribers of each given channel.
+    kPatterns,  // Counts the subscribers of each pattern.
+    kState,  // Counts the workers in each `worker_state`, relative to the epoch `number`.
+    /// Kills busy scripts, or functions if `number` is 1, and counts each `kill_result`.
+    kKillScripts,
+    kBusyFunctions,  // Maps each busy function's description to its running time in milliseconds.
+    /// Announces how many milliseconds a leader has run the script of request `number`.
+    kScriptRuns,
+    /// Gives the reason to abort the script of request `number`, or an empty string to let it
+    /// continue.
+    kScriptVerdict,
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;
   std::vector<std::string> words = {};
   uint64_t number = 0;
-  Value large_message = {};  // of kPublish, in place of its last word, which is empty then; owned
+  /// Owns a kPublish message that is too large for `words`, whose last element is then empty.
+  Value large_message = {};
 
   bool is_about_scripts() const { return kind >= Kind::kKillScripts; }
   bool is_announcement() const { return kind >= Kind::kScriptRuns; }
   std::string_view message() const {
     return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());
   }
-  /// Of kPublish, behind its channel.
+  /// Adds the message of a kPublish query. The channel must have been added first.
   void add_message(std::string_view bytes) {
     const bool is_large = bytes.size() >= kLargeValueBytes;
     large_message = is_large ? Value::copied(bytes) : Value();
@@ -50,7 +57,7 @@ namespace kill_result {
 inline constexpr const char* kKilled = "killed";
 inline constexpr const char* kUnkillable = "unkillable";
 inline constexpr const char* kOtherKind =
-    "other";  // a script instead of a function, or the reverse
+    "other";  // A script is running but the command was FUNCTION KILL, or the reverse.
 }  // namespace kill_result
 
 namespace worker_state {
@@ -59,7 +66,8 @@ inline constexpr const char* kWrites = "writes";
 inline constexpr const char* kSweeps = "sweeps";
 }  // namespace worker_state
 
-/// An answer: numbers by name, of which those of several answers add up. A single one has no name.
+/// The answer to a query: named counts that are summed over all responders. An answer with a single
+/// count uses the empty name.
 using Tally = std::map<std::string, uint64_t>;
 
 inline void add_to(Tally* sum, const Tally& part) {
@@ -68,7 +76,7 @@ inline void add_to(Tally* sum, const Tally& part) {
   }
 }
 
-/// Names and numbers in turn, as a session is told.
+/// Flattens a tally into alternating names and counts, the form that sessions receive.
 inline std::vector<std::string> pack_tally(const Tally& tally) {
   std::vector<std::string> texts;
   for (const auto& [name, count] : tally) {

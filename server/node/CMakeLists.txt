@@ -1,4 +1,4 @@
-# What a node makes of its last run; the simulator decides by it too.
+# Crash recovery decisions are a separate library because the simulator uses them too.
 kindred_room(kindred_boot COLD boot.cc DEPENDS Boost::headers)
 
 kindred_room(kindred_server_node

@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kRoomBytes = 4096;
 }
 
-/// One connection: reads a request, waits for its response, sends it, reads the next one.
+/// One HTTP connection. It handles one request at a time.
 class AdminServer::Client final : public TcpHandler {
  public:
   Client(AdminServer& owner, uint64_t id)
@@ -43,7 +43,7 @@ class AdminServer::Client final : public TcpHandler {
 
   void received(size_t bytes) override {
     if (state_ == State::kClosing) {
-      return;  // thrown away: see begin_closing()
+      return;  // Discard the input. See begin_closing().
     }
     if (state_ == State::kReading && !std::exchange(has_begun_, true)) {
       deadline_.start(kHeadMs);
@@ -51,12 +51,12 @@ class AdminServer::Client final : public TcpHandler {
     parser_.feed({room_.data(), bytes});
     pump();
     if (state_ != State::kReading && parser_.unread_bytes() > HttpRequestParser::kHeadBytesMax) {
-      connection_->stop_reading();  // until the request before is answered
+      connection_->stop_reading();  // Resume when the current request has been answered.
     }
   }
 
   void drained() override { pump(); }
-  /// What was asked for before is still answered.
+  /// Keeps the connection open if a request still has to be answered.
   bool input_ended() override {
     has_input_ended_ = state_ != State::kReading && state_ != State::kClosing;
     return has_input_ended_;
@@ -70,8 +70,8 @@ class AdminServer::Client final : public TcpHandler {
     deadline_.start(has_begun_ ? kHeadMs : kIdleMs);
   }
 
-  // A loop and no recursion: many requests may have come in one piece, and some are answered at
-  // once.
+  // Processes requests until one has to wait. This loops rather than recursing, because many
+  // pipelined requests may be answered synchronously.
   void pump() {
     if (std::exchange(is_pumping_, true)) {
       return;
@@ -82,7 +82,7 @@ class AdminServer::Client final : public TcpHandler {
     is_pumping_ = false;
   }
 
-  /// False: bytes are missing.
+  /// Parses and dispatches one request. Returns false if more input is needed.
   bool read_request() {
     HttpRequest request;
     const HttpRequestParser::Progress progress = parser_.next(&request);
@@ -100,7 +100,7 @@ class AdminServer::Client final : public TcpHandler {
     is_head_ = request.method == "HEAD";
     AdminRoute route = route_request(request, owner_.setup_.access());
     HttpResponse* refusal = std::get_if<HttpResponse>(&route);
-    // What follows a request that was refused is perhaps its body.
+    // Close the connection after a rejected request, because the following bytes may be its body.
     keeps_alive_ = request.keeps_alive && refusal == nullptr;
     if (refusal != nullptr) {
       respond(std::move(*refusal));
@@ -110,7 +110,7 @@ class AdminServer::Client final : public TcpHandler {
     return true;
   }
 
-  /// False: drained() is to come.
+  /// Sends the rest of the response. Returns false if it has to wait for drained().
   bool send_rest() {
     while (sent_ < output_.size()) {
       const size_t taken = connection_->send(std::string_view(output_).substr(sent_));
@@ -133,7 +133,8 @@ class AdminServer::Client final : public TcpHandler {
     return true;
   }
 
-  // A socket closed with bytes unread would take back the response: the other side closes first.
+  // Waits for the client to close first. Closing a socket that has unread input resets the
+  // connection, which could discard the response.
   void begin_closing() {
     state_ = State::kClosing;
     connection_->start_reading();
@@ -141,7 +142,8 @@ class AdminServer::Client final : public TcpHandler {
     end_if_alone();
   }
 
-  /// Where the other side will say nothing more. Later: its owner may be in the middle of a step.
+  /// Closes the connection if its input has ended. A timer does this, because the caller may still
+  /// be using this object.
   void end_if_alone() {
     if (has_input_ended_) {
       deadline_.start(0);
@@ -165,7 +167,7 @@ class AdminServer::Client final : public TcpHandler {
   Timer deadline_;
   std::unique_ptr<TcpConnection> connection_;
   HttpRequestParser parser_;
-  bool has_begun_ = false;  // some of the request is there
+  bool has_begun_ = false;  // True once part of the next request has arrived.
   bool has_input_ended_ = false;
   bool is_pumping_ = false;
   bool is_head_ = false;
@@ -194,8 +196,7 @@ std::unique_ptr<AdminServer> AdminServer::open(Loop& loop, Setup setup, std::str
 void AdminServer::accept(int socket) {
   if (setup_.is_stranger(socket)) {
     refuse_socket(socket, response_bytes(plain_response(403,
-                                                        "Protected mode: only from the "
-                                                        "node's own machine"),
+                                                        "Protected mode: only local connections are accepted"),
                                          false, false));
     return;
   }
@@ -239,7 +240,7 @@ void AdminServer::ask(uint64_t client, AdminPage page) {
   });
 }
 
-// Perhaps from within one of the client's own callbacks: nothing of it is used after.
+// This may run inside one of the client's callbacks, which must not touch the client afterwards.
 void AdminServer::end(uint64_t client) {
   clients_.erase(client);
 }

@@ -13,30 +13,31 @@
 
 namespace kindred {
 
-/// The sockets of the admin pages: HTTP/1.1, a bounded number of connections, bounded heads, no
-/// bodies, and no connection that takes its time. Worker 0's thread.
+/// The HTTP/1.1 server for the admin pages. It limits connections and header sizes, rejects request
+/// bodies and disconnects slow clients. It runs on worker 0's thread.
 class AdminServer {
  public:
   static constexpr size_t kConnectionsMax = 64;
-  /// From a head's first byte to its last.
+  /// The time allowed from the first to the last byte of a request header.
   static constexpr uint64_t kHeadMs = 5'000;
-  /// For a whole response to be taken, and between two requests.
+  /// The time allowed for a client to read a response, and between two requests.
   static constexpr uint64_t kIdleMs = 20'000;
   static constexpr uint64_t kWrongPasswordDelayMs = 500;
 
-  /// Takes the response to a page that was asked for. Once; later calls, and calls after the
-  /// connection is gone, do nothing.
+  /// Sends the response for a requested page. Only the first call has an effect, and only if the
+  /// connection is still open.
   using Respond = std::function<void(HttpResponse response)>;
   struct Setup {
-    std::vector<std::string> hosts;  // numeric
+    std::vector<std::string> hosts;  // The numeric addresses to listen on.
     uint16_t port = 0;
     std::function<AdminAccess()> access;
-    std::function<bool(int socket)> is_stranger;  // whom protected mode keeps out
-    /// Perhaps answered later; not after the server is gone.
+    /// Returns true if protected mode must reject the connection.
+    std::function<bool(int socket)> is_stranger;
+    /// Renders a page. It may call `respond` later, and the call is ignored if the server is gone.
     std::function<void(AdminPage page, const Respond& respond)> ask;
   };
 
-  /// Listens. Null with `error` set where it can't. `loop` outlives the server.
+  /// Starts listening. Returns null and sets `error` on failure. `loop` must outlive the server.
   static std::unique_ptr<AdminServer> open(Loop& loop, Setup setup, std::string* error);
   ~AdminServer();
   AdminServer(const AdminServer&) = delete;
@@ -49,7 +50,7 @@ class AdminServer {
 
   AdminServer(Loop& loop, Setup setup);
   void accept(int socket);
-  /// Lets go of the client that has waited longest to be asked for something; false: there is none.
+  /// Disconnects the client that has been idle longest. Returns false if no client is idle.
   bool make_room();
   void ask(uint64_t client, AdminPage page);
   void end(uint64_t client);
@@ -59,7 +60,8 @@ class AdminServer {
   std::vector<std::unique_ptr<TcpListener>> listeners_;
   std::map<uint64_t, std::unique_ptr<Client>> clients_;
   uint64_t last_client_ = 0;
-  /// What answers hold on to: gone with the server.
+  /// Pending responses hold weak references to this pointer to detect that the server was
+  /// destroyed.
   std::shared_ptr<AdminServer*> self_ = std::make_shared<AdminServer*>(this);
 };
 

@@ -9,8 +9,7 @@
 
 namespace kindred {
 
-/// Runs jobs one after the other, in the order given, on a thread of its own; the destructor waits
-/// for all that were given.
+/// Runs jobs in order on a dedicated thread. The destructor waits for all queued jobs.
 class BackgroundThread {
  public:
   BackgroundThread() : thread_([this] { run(); }) {}
@@ -25,7 +24,7 @@ class BackgroundThread {
   BackgroundThread(const BackgroundThread&) = delete;
   BackgroundThread& operator=(const BackgroundThread&) = delete;
 
-  /// Any thread.
+  /// Queues a job. May be called from any thread.
   void post(std::function<void()> job) {
     {
       const std::lock_guard lock(mutex_);
@@ -47,7 +46,7 @@ class BackgroundThread {
         jobs.swap(jobs_);
       }
       for (auto& job : jobs) {
-        std::exchange(job, nullptr)();  // what it holds goes with it
+        std::exchange(job, nullptr)();  // Release the job's captures as soon as it has run.
       }
       jobs.clear();
     }

@@ -14,10 +14,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Says that a directory is a backup, and of which engine. Written last.
+/// This file marks a backup as complete and names its storage engine. It is written last.
 constexpr char kBackupFile[] = "backup";
 constexpr std::string_view kHeader = "kindred-backup 1\nengine ";
-/// In a node's directory: which backup it was restored from.
+/// This file in a data directory records the backup from which the directory was restored.
 constexpr char kRestoredFile[] = "restored";
 constexpr char kRestoringFile[] = "restoring";
 
@@ -32,12 +32,14 @@ std::string words(const std::string& what, const std::string& path, const std::e
   return what + " '" + path + "': " + error.message();
 }
 
-/// `engine` where it begins a directory's name: "data-rocksdb", "data-rocksdb-1".
+/// Returns whether `name` is a data directory of `engine`, such as "data-rocksdb" or
+/// "data-rocksdb-1".
 bool is_engine_data(const std::string& name, const std::string& engine) {
   return name == "data-" + engine || name.starts_with("data-" + engine + "-");
 }
 
-/// Before anything of it is copied.
+/// Validates a backup before it is restored. Returns an error message, or an empty string if it is
+/// valid.
 std::string check_backup(const std::string& backup, const std::string& engine) {
   const std::string marked = read_file(backup + "/" + kBackupFile);
   std::string_view told = marked;
@@ -47,8 +49,8 @@ std::string check_backup(const std::string& backup, const std::string& engine) {
   }
   if (!is_marked || !plugins::is_plugin_name(told)) {
     return "'" + backup +
-           "' is no backup, or none that was finished, or its file 'backup' is damaged: restore "
-           "another one";
+           "' is not a complete backup, or its file 'backup' is damaged: restore another "
+           "backup";
   }
   if (told != engine) {
     return "'" + backup + "' is a backup of another storage engine: " + std::string(told);
@@ -58,7 +60,7 @@ std::string check_backup(const std::string& backup, const std::string& engine) {
   if (decode_node_record(read_file(record), &unused) == NodeRecordBytes::kValid) {
     return "";
   }
-  return "'" + record + "' is damaged, or of a later version of Kindred: restore another backup";
+  return "'" + record + "' is damaged, or was written by a later version of Kindred: restore another backup";
 }
 
 }  // namespace
@@ -79,7 +81,7 @@ std::string write_backup(const std::string& target, const std::string& engine,
   fs::remove_all(aside, failure);
   fs::create_directories(aside, failure);
   if (failure) {
-    return words("can't make", aside, failure);
+    return words("can't create", aside, failure);
   }
   std::string error;
   for (unsigned i = 0; i < engines.size() && error.empty(); ++i) {
@@ -92,7 +94,8 @@ std::string write_backup(const std::string& target, const std::string& engine,
   if (error.empty()) {
     error = replace_file(aside + "/" + kLibrariesFile, libraries);
   }
-  if (error.empty() && !scripts.empty()) {  // an empty file would be taken for a damaged one
+  // Skip an empty scripts file, which would be reported as damaged at startup.
+  if (error.empty() && !scripts.empty()) {
     error = replace_file(aside + "/" + kScriptsFile, scripts);
   }
   if (error.empty()) {
@@ -103,7 +106,7 @@ std::string write_backup(const std::string& target, const std::string& engine,
     error = failure ? words("can't rename", aside, failure) : "";
   }
   if (!error.empty()) {
-    fs::remove_all(aside, failure);  // as far as that goes
+    fs::remove_all(aside, failure);  // Cleanup is best effort.
   }
   return error;
 }
@@ -140,9 +143,9 @@ std::string restore_backup(const std::string& backup, const std::string& dir,
   }
   if (!was_cut_short && fs::exists(dir + "/" + kNodeRecordFile, failure)) {
     return "'" + dir +
-           "' holds a node's data already, and its file 'restored' does not name this backup: a "
-           "backup is restored into an empty directory; to go on with the data, take out the "
-           "directive 'restore'";
+           "' holds a node's data already, and its file 'restored' does not name this backup: "
+           "restore into an empty directory, or remove the directive 'restore' to keep the "
+           "existing data";
   }
   std::string error = check_backup(backup, engine);
   if (!error.empty()) {
@@ -164,7 +167,7 @@ std::string restore_backup(const std::string& backup, const std::string& dir,
     }
   }
   for (const char* name : {kLibrariesFile, kScriptsFile}) {
-    // Earlier versions wrote empty ones where there was nothing to keep.
+    // Skip empty files, which older versions wrote if there were no scripts or functions.
     if (error.empty() && fs::exists(fs::path(backup) / name, failure) &&
         !fs::is_empty(fs::path(backup) / name, failure)) {
       error = replace_file(fs::path(dir) / name, read_file(fs::path(backup) / name));

@@ -10,29 +10,33 @@
 
 namespace kindred {
 
-/// Names of what a node keeps in its directory, and a backup in its own.
+/// The names of the files in a node's data directory. Backups use the same names.
 inline constexpr char kNodeRecordFile[] = "node";
-inline constexpr char kLibrariesFile[] = "functions";  // see library_bytes.h
-inline constexpr char kScriptsFile[] = "scripts";      // see script_bytes.h
+inline constexpr char kLibrariesFile[] = "functions";  // library_bytes.h defines the format.
+inline constexpr char kScriptsFile[] = "scripts";  // script_bytes.h defines the format.
 inline constexpr char kBackupsDirectory[] = "backups";
-/// Of SAVE and BGSAVE: holds the last checkpoint, and while the next is made, that one.
+/// The directory for SAVE and BGSAVE. It holds the latest checkpoint and any checkpoint in
+/// progress.
 inline constexpr char kSavesDirectory[] = "saves";
 
-/// The directory of an engine's files: one, or one a worker.
+/// Returns the data directory of a storage engine. `index` is 0 unless each worker has its own
+/// engine.
 std::string engine_directory(const std::string& dir, const std::string& engine, unsigned index);
 
-/// Makes the directory `target` with a backup of the engines' data and the node's files, synced;
-/// there is all of it or nothing. Returns what went wrong, or nothing. Blocks.
+/// Atomically creates the directory `target` with a synced backup of the engines' data and the
+/// node's files. This call blocks. Returns an error message, or an empty string on success.
 std::string write_backup(const std::string& target, const std::string& engine,
                          const std::vector<std::unique_ptr<plugins::Engine>>& engines,
                          std::string_view node_record, std::string_view libraries,
                          std::string_view scripts = {});
 
-/// Removes all that stands beside the backup `kept`. Returns what went wrong, or nothing. Blocks.
+/// Removes everything in the parent directory of `kept` except `kept` itself. This call blocks.
+/// Returns an error message, or an empty string on success.
 std::string remove_other_backups(const std::string& kept);
 
-/// Copies a backup into `dir`, which must hold no node's data. Where an earlier start did that, or
-/// was cut short in it, nothing is done, or it is done again. Returns what went wrong, or nothing.
+/// Copies a backup into `dir`, which must not contain a node's data. Does nothing if this backup
+/// has already been restored there, and repeats an interrupted restore. Returns an error message,
+/// or an empty string on success.
 std::string restore_backup(const std::string& backup, const std::string& dir,
                            const std::string& engine);
 

@@ -5,23 +5,25 @@
 
 namespace kindred {
 
-/// Lets a worker with many busy clients wait a moment for more of their requests, before it sends
-/// frames and hands writes to the disk. These cost the same for three requests as for thirty
-/// (docs/design/runtime.md). A few clients are never delayed. One thread, the worker's.
+/// Lets a worker with many busy clients wait briefly for more requests before it sends frames and
+/// submits disk writes, which cost about the same for 3 requests as for 30
+/// (docs/design/runtime.md). There is no delay if only a few clients are busy. Use this class only
+/// on the worker's thread.
 class BatchDelay {
  public:
-  /// Kept with each client.
+  /// The state stored with each client connection.
   struct Client {
-    uint64_t busy_in = 0;  // the period in which it counts as busy; 0: none
+    uint64_t busy_in = 0;  // The period in which the client counts as busy, or 0 for none.
   };
 
   static constexpr uint32_t kBusyClientsMin = 12;
   /// A larger batch would save little more.
   static constexpr uint32_t kReadsMax = 32;
-  /// Busy clients are counted anew so often, so those that wait for a key don't count for long.
+  /// The count of busy clients is reset at this interval, so that blocked clients soon stop
+  /// counting.
   static constexpr uint64_t kPeriodUs = 10'000;
 
-  /// Bytes have come from the client. It is busy until it is answered.
+  /// Records input from a client. The client counts as busy until it is answered.
   void note_read(Client& client, uint64_t now_us) {
     if (const uint64_t period = now_us / kPeriodUs + 1; period != period_) {
       most_busy_before_ = period == period_ + 1 ? most_busy_ : 0;
@@ -41,9 +43,10 @@ class BatchDelay {
 
   bool has_many_clients() const { return most_busy_before_ >= kBusyClientsMin; }
 
-  /// At a turn's end. True as long as each turn brings more, until half of the busy clients have
-  /// spoken, so that the other half is being served meanwhile; or until the first has waited for
-  /// `delay_us_max`. After false the next batch begins.
+  /// Decides at the end of an event loop iteration whether to keep the batch open. It closes when
+  /// an iteration brings no new input, when its oldest request has waited `delay_us_max`, or when
+  /// it covers half of the busy clients (so that the other half can be served meanwhile). Returning
+  /// false starts a new batch.
   bool waits_for_more(uint64_t now_us, uint64_t delay_us_max) {
     const bool waits = reads_ > reads_before_ && has_many_clients() &&
                        reads_ < std::min(most_busy_before_ / 2, kReadsMax) &&
@@ -55,10 +58,10 @@ class BatchDelay {
  private:
   uint64_t period_ = 0;
   uint32_t busy_ = 0;
-  uint32_t most_busy_ = 0;         // at once, in this period
-  uint32_t most_busy_before_ = 0;  // in the one before
-  uint32_t reads_ = 0;             // of this batch
-  uint32_t reads_before_ = 0;      // at the last turn's end
+  uint32_t most_busy_ = 0;  // The peak of `busy_` in the current period.
+  uint32_t most_busy_before_ = 0;  // The peak of `busy_` in the previous period.
+  uint32_t reads_ = 0;  // The number of socket reads in the current batch.
+  uint32_t reads_before_ = 0;  // The value of `reads_` at the end of the previous iteration.
   uint64_t first_read_us_ = 0;
 };
 

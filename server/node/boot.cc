@@ -8,7 +8,7 @@ constexpr std::string_view kBootHeader = "kindred-boot 1\n";
 constexpr std::string_view kClean = "stop clean\n";
 constexpr std::string_view kUnclean = "stop none\n";
 
-// Takes `line` (with its line break) off the front of `text`.
+// Consumes `line`, including its line break, if `text` starts with it.
 bool take(std::string_view line, std::string_view* text) {
   if (!text->starts_with(line)) {
     return false;
@@ -17,7 +17,7 @@ bool take(std::string_view line, std::string_view* text) {
   return true;
 }
 
-// Takes a line that begins with `word` off the front; its rest.
+// Consumes a line that starts with `word` and stores the remainder of the line in `*rest`.
 bool take_line(std::string_view word, std::string_view* text, std::string* rest) {
   const size_t end = text->find('\n');
   if (end == std::string_view::npos || !text->starts_with(word)) {
@@ -57,18 +57,18 @@ bool copies_need_filling(const BootSituation& situation) {
   }
   const BootRecord& before = situation.before;
   if (before.engine != situation.engine) {
-    return true;  // what was acknowledged meanwhile is in another engine
+    return true;  // The previous run's writes went to a different engine.
   }
   if (before.clean_stop) {
     return false;
   }
-  // Killed without a crash of the machine: what was handed to the system is still there.
+  // If only the process died, writes that had reached the operating system have survived.
   const bool same_machine_run =
       !situation.machine_boot_id.empty() && before.machine_boot_id == situation.machine_boot_id;
   if (same_machine_run) {
     return before.durability == DurabilityDirective::kNone;
   }
-  // After a crash of the machine a write that only reached the log may be gone.
+  // After a machine crash, writes that were logged but not synced may be lost.
   return before.durability != DurabilityDirective::kGroup;
 }
 

@@ -8,23 +8,24 @@
 
 namespace kindred {
 
-/// What a node leaves in its directory for its next start.
+/// Records how a node ran and stopped, so that the next startup can tell whether writes were lost.
 struct BootRecord {
   bool clean_stop = false;
-  std::string machine_boot_id;  // /proc/sys/kernel/random/boot_id of the run
-  DurabilityDirective durability = DurabilityDirective::kNone;  // the run's effective one
-  std::string engine;                                           // the run's: storage-engine
+  std::string machine_boot_id;  // The contents of /proc/sys/kernel/random/boot_id.
+  /// The weakest durability in effect during the run.
+  DurabilityDirective durability = DurabilityDirective::kNone;
+  std::string engine;  // The name of the storage engine.
   friend bool operator==(const BootRecord&, const BootRecord&) = default;
 };
 
-/// What is known at a start that finds a node record.
+/// The facts from which a restarting node decides whether its stored data is complete.
 struct BootSituation {
-  bool has_record = false;  // false: no boot file, or an unreadable one
+  bool has_record = false;  // False if the boot file is missing or unreadable.
   BootRecord before;
-  std::string machine_boot_id;  // now; empty where the machine doesn't tell
-  std::string engine;           // now
+  std::string machine_boot_id;  // The current boot ID, or empty if it is unavailable.
+  std::string engine;  // The storage engine configured now.
   bool engine_persistent = false;
-  bool engine_had_data = false;  // its directory was there
+  bool engine_had_data = false;  // True if the engine's data directory already existed.
 };
 
 std::string_view durability_word(DurabilityDirective durability);
@@ -32,16 +33,16 @@ std::string_view durability_word(DurabilityDirective durability);
 /// The file of the boot record, in the node's directory.
 inline constexpr char kBootFile[] = "boot";
 
-/// What an engine makes of the configured durability: as much of it as it can.
+/// Returns the configured durability, reduced to the strongest level that the engine supports.
 [[nodiscard]] DurabilityDirective effective_durability(DurabilityDirective configured,
                                                        const plugins::Capabilities& engine);
 
-/// Whether the copies on disk may lack writes that they acknowledged, so that they have to be
-/// filled from others before they count.
+/// Returns whether the local replicas may have lost acknowledged writes. If so, they must be
+/// bootstrapped from other nodes before they count towards quorums.
 [[nodiscard]] bool copies_need_filling(const BootSituation& situation);
 
 std::string encode_boot_record(const BootRecord& record);
-/// False where the text is no boot record.
+/// Parses a boot record. Returns false if the text is malformed.
 [[nodiscard]] bool decode_boot_record(std::string_view text, BootRecord* record);
 
 }  // namespace kindred

@@ -10,9 +10,10 @@ namespace kindred {
 
 namespace {
 constexpr size_t kReadBytes = 16 * 1024;
-/// A read of up to so many bytes holds a few requests: too few to wait for memory together.
+/// Input up to this size holds too few requests to benefit from prefetching on its own, so it is
+/// batched with the input of other clients.
 constexpr size_t kGatheredBytesMax = 512;
-/// What is brought near for so many clients is still there when the last has its turn.
+/// The number of clients per prefetch batch. With more, data could leave the CPU cache before use.
 constexpr size_t kClientsAtOnce = 16;
 constexpr uint64_t kLookAfterMs = 1000;
 }  // namespace
@@ -33,7 +34,7 @@ struct ClientConnections::Client final : TcpHandler {
       owner.gathered_.push_back(session->id());
     }
     if (gathered_bytes > kGatheredBytesMax) {
-      owner.process_gathered();  // behind those that came before
+      owner.process_gathered();  // Process earlier clients too, to keep arrival order.
     }
   }
 
@@ -51,8 +52,8 @@ struct ClientConnections::Client final : TcpHandler {
     } else {
       owner.pace_.note_small_request(now_us);
     }
-    // A session that waits holds views of its buffer: nothing may be read into it.
-    // After a long read it is others' turn; update() lets it go on.
+    // A waiting session holds views into its input buffer, so reading must stop. Also stop after a
+    // long read, to be fair to other clients. update() resumes reading.
     if (!session->wants_read() || is_paused || bytes >= LargeBulk::kReadBytesMax) {
       connection->stop_reading();
     }
@@ -65,7 +66,7 @@ struct ClientConnections::Client final : TcpHandler {
     session->end_input();
     return true;
   }
-  // A client that goes is no news; one whose TLS is wrong may be.
+  // Only TLS failures are logged, because ordinary disconnects are routine.
   void closed(std::string_view reason) override {
     process_gathered();
     owner.end(*this, reason.starts_with("TLS") ? reason : std::string_view());
@@ -74,9 +75,10 @@ struct ClientConnections::Client final : TcpHandler {
   ClientConnections& owner;
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
-  size_t piece_bytes = 0;     // of a very large value, since the last pause
-  size_t ahead_bytes = 0;     // sent to a stranger since it last had no command waiting
-  size_t gathered_bytes = 0;  // read in this turn, and not processed yet
+  size_t piece_bytes = 0;  // The bytes of a very large value transferred since the last pause.
+  // The bytes sent to an unauthenticated client since it last had no pending command.
+  size_t ahead_bytes = 0;
+  size_t gathered_bytes = 0;  // The bytes read in this loop iteration and not yet processed.
   bool is_paused = false;
   BatchDelay::Client in_batches;
 };
@@ -97,7 +99,8 @@ ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargePace& pac
       wait_check_(loop,
                   [this] {
                     before_commands_();
-                    wait_check_ms_.reset();  // it may have fired a little early
+                    // The timer may have fired early, so let it be set again.
+                    wait_check_ms_.reset();
                     hub_.look_at_waits();
                   }),
       look_after_(loop,
@@ -122,7 +125,7 @@ void ClientConnections::serve(int socket, const TlsContext* tls, uint32_t keepal
     client->connection = TcpConnection::adopt(loop_, socket, *client, keepalive_s);
   }
   if (client->connection == nullptr) {
-    closed_("a connection broke before it was served");
+    closed_("the connection failed during setup");
     return;
   }
   client->session = hub_.open(to_text(client->connection->remote_address()),
@@ -155,7 +158,7 @@ void ClientConnections::process_gathered() {
   gathered_.clear();
 }
 
-/// Null where it has gone, or was processed since.
+/// Returns the client, or null if it has disconnected or its input has already been processed.
 ClientConnections::Client* ClientConnections::find_gathered(SessionId id) {
   Client* const client = clients_[id.index].get();
   return client != nullptr && client->gathered_bytes != 0 ? client : nullptr;
@@ -222,7 +225,8 @@ void ClientConnections::send_output(Client& client) {
   }
 }
 
-/// After each piece, for one turn of the loop at least.
+/// Pauses the transfer of a very large value after each chunk, for at least one event loop
+/// iteration.
 void ClientConnections::pause(Client& client, size_t moved_bytes) {
   client.piece_bytes += moved_bytes;
   if (client.piece_bytes < LargePace::kPieceBytes) {
@@ -252,7 +256,8 @@ void ClientConnections::update(SessionId id) {
   Client& client = *clients_[id.index];
   const bool is_stranger = session->login_needed();
   if (is_stranger) {
-    // Nothing tells what lies unread at its own system. While it sends ahead, all is taken to.
+    // The server cannot see how much output lies unread in the client's socket buffer. While an
+    // unauthenticated client keeps pipelining commands, assume that it has read nothing.
     client.ahead_bytes =
         session->buffered_input_bytes() == 0 ? 0 : client.ahead_bytes + session->output().size();
   }
@@ -262,7 +267,7 @@ void ClientConnections::update(SessionId id) {
       is_draining || is_stranger ? client.connection->undelivered_bytes() : 0;
   session->note_undelivered(std::max(undelivered, is_stranger ? client.ahead_bytes : 0));
   hub_.count_memory(*session);
-  // A killed one may never read what is on its way.
+  // Do not wait for a killed client's output to drain, because it may never be read.
   if (session->wants_close() && (session->killed() || !is_draining)) {
     end(client, session->close_reason());
     return;
@@ -280,7 +285,8 @@ void ClientConnections::update(SessionId id) {
 void ClientConnections::end(Client& client, std::string_view reason) {
   const std::string kept_reason(reason);
   const SessionId id = client.session->id();
-  // Destroys `client`, perhaps from within one of its own callbacks: nothing of it is used after.
+  // This destroys `client`, possibly inside one of its callbacks, which must not touch it
+  // afterwards.
   const std::unique_ptr<Client> keep = std::move(clients_[id.index]);
   --open_count_;
   hub_.close(id);
@@ -305,13 +311,14 @@ void ClientConnections::close_idle(uint64_t cluster_ms) {
       if (client->session->output().empty() && !client->connection->draining()) {
         client->session->start_close(kReason);
       } else {
-        client->session->kill(kReason);  // it will not take the rest either
+        client->session->kill(kReason);  // The client is not reading, so discard its output.
       }
     }
   }
 }
 
-// To close a socket with unread input resets it, and what has not arrived by then is lost.
+// Wait until replies are delivered, not just sent. Closing a socket that has unread input resets
+// the connection and discards undelivered output.
 bool ClientConnections::is_quiet() {
   for (const auto& client : clients_) {
     if (client != nullptr &&

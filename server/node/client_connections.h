@@ -16,12 +16,12 @@
 
 namespace kindred {
 
-/// The sockets of one worker's clients: moves bytes between them and their sessions. One thread,
-/// the worker's.
+/// Owns one worker's client sockets and moves bytes between them and their sessions. Use this class
+/// only on the worker's thread.
 class ClientConnections {
  public:
-  /// `before_commands` runs before sessions execute what was read. `closed` runs after a client has
-  /// gone, with the reason that is worth a log line, or an empty one.
+  /// `before_commands` is called before sessions execute commands. `closed` is called after a
+  /// client disconnects, with a reason to log, or with an empty string for a routine disconnect.
   ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
                     std::function<void()> before_commands,
                     std::function<void(std::string_view)> closed);
@@ -29,21 +29,22 @@ class ClientConnections {
   ClientConnections(const ClientConnections&) = delete;
   ClientConnections& operator=(const ClientConnections&) = delete;
 
-  /// Takes over a connected socket; with TLS on it where `tls` is given. After so many seconds of
-  /// silence the system asks whether the client is still there; 0: never.
+  /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
+  /// start after `keepalive_s` idle seconds, or never if that is 0.
   void serve(int socket, const TlsContext* tls, uint32_t keepalive_s);
-  /// First at a turn's end: executes the short reads of that turn. Their keys are brought near
-  /// together, as those of a pipeline are.
+  /// Executes the short requests collected during this event loop iteration. Their keys are
+  /// prefetched together, like those of a pipeline. Call this first at the end of an iteration.
   void process_gathered();
-  /// At a turn's end: sends what the sessions have to say, closes and pauses as they wish. True
-  /// where any had changed: sessions that waited for room may go on (SessionHub::resume()).
+  /// Sends pending replies, and pauses or closes connections as their sessions request. Call this
+  /// at the end of an event loop iteration. Returns true if any session had changed, in which case
+  /// sessions waiting for buffer space may be able to continue (SessionHub::resume()).
   bool pump();
-  /// No more input is taken; what is in flight is still answered.
+  /// Stops reading from all clients. Requests in flight are still answered.
   void stop_reading();
-  /// Nothing is in flight and all replies are sent.
+  /// Returns true if no requests are in flight and all replies have been delivered.
   bool is_quiet();
-  /// Lets go of clients that since before `cluster_ms` have neither said nor taken anything and
-  /// wait for no answer.
+  /// Disconnects clients that have been inactive since before `cluster_ms` and are not waiting for
+  /// a reply. Subscribers and monitors are exempt.
   void close_idle(uint64_t cluster_ms);
   BatchDelay& batch_delay() { return batch_delay_; }
   size_t count() const { return open_count_; }
@@ -65,17 +66,17 @@ class ClientConnections {
   LargePace& pace_;
   const std::function<void()> before_commands_;
   const std::function<void(std::string_view)> closed_;
-  std::vector<std::unique_ptr<Client>> clients_;  // by SessionId::index
+  std::vector<std::unique_ptr<Client>> clients_;  // Indexed by SessionId::index.
   std::vector<SessionId> changed_;
-  std::vector<SessionId> gathered_;  // see process_gathered()
+  std::vector<SessionId> gathered_;  // The sessions with input for process_gathered().
   std::vector<KeyRef> gathered_keys_;
-  Timer held_check_;                       // while sessions are held back
-  Timer wait_check_;                       // while clients wait for keys
-  std::optional<uint64_t> wait_check_ms_;  // when it fires
-  Timer look_after_;                       // while sessions are to be looked after
-  Timer next_turn_;                // while sessions have more to do than others can wait for
-  std::vector<SessionId> paused_;  // between two pieces of a very large value
-  uint64_t pause_ms_ = 0;          // of the last of them
+  Timer held_check_;  // Resumes sessions that were delayed, for example after a failed login.
+  Timer wait_check_;  // Checks clients that are blocked on keys.
+  std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
+  Timer look_after_;  // Runs the periodic checks on sessions that need them.
+  Timer next_turn_;  // Resumes sessions that yielded to let other clients run.
+  std::vector<SessionId> paused_;  // The sessions pausing between chunks of a very large value.
+  uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
   Timer pause_end_;
   BatchDelay batch_delay_;
   size_t open_count_ = 0;

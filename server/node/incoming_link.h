@@ -14,8 +14,8 @@
 
 namespace kindred {
 
-/// A link that another node dialled. Hears, and says nothing but, where there is a secret, what
-/// proves it.
+/// A link opened by another node. It only receives frames, except during the cluster-secret
+/// handshake.
 class PeerLinks::Incoming final : public TcpHandler {
  public:
   explicit Incoming(PeerLinks& owner)
@@ -70,20 +70,21 @@ class PeerLinks::Incoming final : public TcpHandler {
     }
   }
 
-  /// Once every kSilenceCheckMs; true where the rest of a frame has not come for too long. Counted
-  /// in checks, so that a pause of this node's own is nobody's silence.
+  /// Returns true if a partially received frame has stalled. It is called every `kSilenceCheckMs`
+  /// and counts calls instead of elapsed time, so that a pause of this node is not blamed on the
+  /// peer.
   bool has_fallen_silent() {
     if (reader_.buffered_bytes() == 0) {
       return false;
     }
-    // What has come of a large frame would have to come again.
+    // Wait longer during a large frame, because retransmitting it is expensive.
     const uint64_t patience_ms = large_.has_begun() ? kStuckUsMax / 1000 : kSilentMsMax;
     return ++silent_checks_ > patience_ms / kSilenceCheckMs;
   }
   bool has_half_a_frame() const { return reader_.buffered_bytes() > 0; }
-  void close_silent() { reject("the rest of a frame does not come"); }
+  void close_silent() { reject("timed out waiting for the rest of a frame"); }
 
-  // TLS is there: now as where there is none.
+  // The TLS handshake is complete, so continue as on a plain connection.
   void connected() override {
     if (!ask_for_proof()) {
       forget();
@@ -102,7 +103,8 @@ class PeerLinks::Incoming final : public TcpHandler {
   static constexpr size_t kReadBytes = 64 * 1024;
   static constexpr size_t kHelloBytesMax = 1024;
 
-  /// Takes all complete frames. False where the link was closed: nothing of this is left.
+  /// Processes all complete frames. Returns false if the link was closed, which destroys this
+  /// object.
   bool take_all() {
     Frame frame;
     FrameStatus status = FrameStatus::kFrame;
@@ -118,7 +120,7 @@ class PeerLinks::Incoming final : public TcpHandler {
       if (!is_proven_) {
         if (!prove(frame)) {
           ++owner_.metrics_.unproven_links;
-          reject("it knows another cluster-secret, or none");
+          reject("the peer has a different cluster-secret, or none");
           return false;
         }
         continue;
@@ -213,7 +215,7 @@ class PeerLinks::Incoming final : public TcpHandler {
     return connection_->send(frame) == frame.size();
   }
 
-  /// Takes the other side's proof and gives this one's.
+  /// Verifies the peer's proof of the cluster secret and replies with this node's proof.
   bool prove(const Frame& frame) {
     const auto welcome =
         frame.header.kind == FrameKind::kAnswer ? handshake_->welcome(frame.payload) : std::nullopt;
@@ -260,16 +262,17 @@ class PeerLinks::Incoming final : public TcpHandler {
   }
 
   PeerLinks& owner_;
-  Timer go_on_;  // with parts, once others had their turn
+  Timer go_on_;  // Resumes reading a large frame after other connections have been served.
   std::unique_ptr<Connection> connection_;
   FrameReader reader_;
   PartReader large_;
   LinkHello from_;
   const uint64_t came_us_ = Loop::mono_us();
-  std::optional<LinkHandshake> handshake_;  // until the other side has proven itself
+  std::optional<LinkHandshake> handshake_;  // Present until the peer has authenticated.
   bool is_proven_ = false;
   bool greeted_ = false;
-  uint64_t silent_checks_ = 0;  // since a frame ended, or more came of one whose length is certain
+  /// The number of checks since a frame ended or a frame of known length made progress.
+  uint64_t silent_checks_ = 0;
 };
 
 }  // namespace kindred

@@ -35,7 +35,8 @@ NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
   return holder == owners.end() ? 0 : *holder;
 }
 
-/// False, with nothing asked, where a partition has no owner left to ask.
+/// Requests counts for `partitions`. Returns false and sends nothing if a partition has no replica
+/// left to ask.
 bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
   std::map<NodeId, std::vector<uint16_t>> by_holder;
   for (const uint16_t partition : partitions) {
@@ -70,8 +71,8 @@ void KeyCounts::answered(uint64_t question, uint64_t keys) {
   }
 }
 
-/// Asks others instead of the silent ones; where there are none, a node that is up may still
-/// answer. False where it is down.
+/// Redirects the queries of unresponsive nodes to other replicas. If there is no alternative, keeps
+/// waiting for a node that is up, and returns false for one that is down.
 bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& silent) {
   count.silent.insert(silent.begin(), silent.end());
   std::vector<uint64_t> unanswered;

@@ -13,33 +13,36 @@
 
 namespace kindred {
 
-/// What KeyCounts can ask and make happen. Must not call back into it.
+/// The interface through which KeyCounts reaches the cluster. Implementations must not call back
+/// into KeyCounts synchronously.
 class KeyCountPorts {
  public:
   virtual ~KeyCountPorts() = default;
-  /// The partition's owners that are up, those to be asked first in front.
+  /// Returns the partition's live replicas in order of preference.
   virtual std::vector<NodeId> owners_in_reach(uint16_t partition) = 0;
   virtual bool is_in_reach(NodeId node) = 0;
-  /// Asks a node for the live keys in its copies; KeyCounts::answered() brings them, or never.
+  /// Asks a node to count its live keys in `partitions`. The reply, if any, goes to
+  /// KeyCounts::answered().
   virtual void ask_count(NodeId holder, uint64_t question, DatabaseId database,
                          std::vector<uint16_t> partitions) = 0;
   virtual void counted(Asker asker, uint64_t keys) = 0;
-  /// `error` is an error line without '-'.
+  /// Reports a failure. `error` is an error reply without the leading '-'.
   virtual void count_failed(Asker asker, std::string_view error) = 0;
 };
 
-/// DBSIZE: adds up the live keys of one copy of each partition. A node that goes down or stays
-/// silent for half of the time is given up, and other owners are asked for what it was asked for;
-/// what nobody tells in time is an error, never left out. One thread.
+/// Implements DBSIZE by adding up the live keys of one replica of each partition. If a node goes
+/// down or does not answer within half the timeout, other replicas are asked instead. If a
+/// partition cannot be counted in time, the result is an error rather than a partial count. This
+/// class is not thread-safe.
 class KeyCounts {
  public:
-  /// `ports` outlives the counts.
+  /// `ports` must outlive this object.
   explicit KeyCounts(KeyCountPorts& ports) : ports_(ports) {}
 
   void begin(Asker asker, DatabaseId database, uint32_t partition_count, uint32_t timeout_ms,
              uint64_t now_us);
   void answered(uint64_t question, uint64_t keys);
-  /// Every few ms while not idle().
+  /// Checks for timeouts. Call this regularly unless idle() is true.
   void tick(uint64_t now_us);
   bool idle() const { return counts_.empty(); }
 
@@ -53,7 +56,7 @@ class KeyCounts {
     DatabaseId database = 0;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
-    uint64_t patience_ends_us = 0;  // for the nodes asked first
+    uint64_t patience_ends_us = 0;  // When to give up on the nodes that were asked first.
     uint64_t deadline_us = 0;
     std::map<uint64_t, Question> open;
     std::set<NodeId> silent;

@@ -8,24 +8,27 @@
 
 namespace kindred {
 
-/// How fast very large values move over a node's connections and to its disk, all of them as one:
-/// as fast as they can while nobody else is served, else by `large-value-rate`. Each piece takes
-/// memory and CPU that small requests would wait for (docs/design/large-values.md). Any thread.
+/// A node-wide throttle for the network and disk traffic of very large values. They move at full
+/// speed while the node serves nothing else, and otherwise at `large-value-rate`, because they
+/// compete with small requests for memory and CPU (docs/design/large-values.md). This class is
+/// thread-safe.
 class LargePace {
  public:
-  /// Shorter values are never held back.
+  /// Values below this size are never throttled.
   static constexpr size_t kValueBytesMin = size_t{16} << 20;
-  /// What moves between two pauses. Its receiver touches fresh memory, which may take a virtual
-  /// machine 50 microseconds a page.
+  /// The chunk size between two pauses. It is small because the receiver touches fresh memory,
+  /// which can cost 50 microseconds per page in a virtual machine.
   static constexpr size_t kPieceBytes = size_t{32} << 10;
-  /// A checksum over so many bytes counts like moving one.
+  /// Checksumming this many bytes is charged like transferring one byte.
   static constexpr size_t kSummedPerMoved = 32;
-  /// For so long after a small request, others count as being served.
+  /// Throttling stays active for this long after a small request.
   static constexpr uint64_t kServedUs = 100'000;
-  /// However many values share the rate, each shows progress well within a request's time.
+  /// The longest pause. It ensures that every transfer makes progress well within the request
+  /// timeout, however many transfers share the rate.
   static constexpr uint64_t kPauseUsMax = 50'000;
 
-  /// 0: no limit.
+  /// Sets the rate, or removes the limit if it is 0. Disk writes are throttled only if
+  /// `holds_for_disk` is true.
   void set_rate(uint64_t bytes_per_s, bool holds_for_disk = true) {
     const std::lock_guard lock(mutex_);
     holds_for_disk_ = holds_for_disk;
@@ -33,35 +36,35 @@ class LargePace {
   }
 
   void note_small_request(uint64_t now_us) {
-    // Seldom written, as all workers share it.
+    // Update the time only occasionally, because all workers share this cache line.
     if (now_us > served_us_.load(std::memory_order_relaxed) + kServedUs / 10) {
       served_us_.store(now_us, std::memory_order_relaxed);
     }
   }
 
-  /// How much to move at once. While nobody else is served, larger pieces are cheaper.
+  /// Returns the chunk size to use. Larger chunks are more efficient if no small requests are being
+  /// served.
   size_t piece_bytes(uint64_t now_us) const {
     return serves_others(now_us) ? kPieceBytes : kLonePieceBytes;
   }
-  /// So many bytes were received or sent. Returns how long to wait before the next piece of that
-  /// value.
+  /// Charges `bytes` of network traffic and returns how long to wait before the value's next chunk.
   [[nodiscard]] uint64_t pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     return book(bytes, now_us, &network_free_us_);
   }
-  /// The same for the disk, which has the rate for itself.
+  /// Charges `bytes` of disk writes and returns how long to wait. The disk has its own budget.
   [[nodiscard]] uint64_t disk_pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     disk_moved_us_ = now_us;
     return now_us < hurry_until_us_ || !holds_for_disk_ ? 0 : book(bytes, now_us, &disk_free_us_);
   }
-  /// A piece was read from the disk. That is not held to the rate: it only leaves the core free
-  /// for most of the time.
+  /// Returns how long to wait after reading a chunk from disk. Reads are not charged against the
+  /// rate. The short pause only frees the CPU for other work.
   [[nodiscard]] uint64_t read_pause_ms(uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     return bytes_per_s_ != 0 && serves_others(now_us) ? 1 : 0;
   }
-  /// Something smaller has to wait for the large values that are being written.
+  /// Suspends disk throttling briefly, because a smaller request is queued behind large writes.
   void hurry_disk(uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     hurry_until_us_ = now_us + kHurryUs;
@@ -79,7 +82,8 @@ class LargePace {
     return now_us <= served_us_.load(std::memory_order_relaxed) + kServedUs;
   }
 
-  /// `free_us`: when what has moved so far is paid for.
+  /// Charges `bytes` and returns the pause in milliseconds. `*free_us` is the time at which the
+  /// budget catches up with the bytes charged so far.
   uint64_t book(size_t bytes, uint64_t now_us, uint64_t* free_us) const {
     if (bytes_per_s_ == 0 || !serves_others(now_us)) {
       return 0;

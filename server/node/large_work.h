@@ -10,20 +10,20 @@
 
 namespace kindred {
 
-/// Large records that this node stores, or runs a passed-on request for. Whoever waits for that
-/// sees nothing move meanwhile, so he is told that it goes on: as long as a slow disk may take, no
-/// longer. One thread.
+/// Tracks the large records that this node is storing or coordinating. Their requesters would
+/// otherwise time out, so they receive progress reports for as long as a slow disk could need. This
+/// class is not thread-safe.
 class LargeWork {
  public:
-  /// That often.
+  /// The interval between progress reports.
   static constexpr uint64_t kTellUs = 50'000;
-  /// In place of a node that waits, where the key alone is told of.
+  /// Replaces the waiting node's ID if progress is reported only by key, to all nodes.
   static constexpr NodeId kAnybody = 0;
   static constexpr uint64_t kSlowestBytesPerS = 4 << 20;
 
   bool empty() const { return works_.empty(); }
-  /// `waits`: who goes by `id`. One that is there begins anew.
-  /// `key_hash`: of a record that any node may wait for; 0: none does.
+  /// Starts or restarts tracking the request `id` of the node `waits`. If `key_hash` is not 0,
+  /// progress on that key is also reported to all nodes.
   void begin(NodeId waits, MessageId id, size_t bytes, uint64_t now_us, uint64_t key_hash = 0) {
     end(waits, id);
     works_.push_back({waits, id, key_hash, bytes, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
@@ -31,7 +31,7 @@ class LargeWork {
   void end(NodeId waits, MessageId id) {
     std::erase_if(works_, [&](const Work& work) { return work.waits == waits && work.id == id; });
   }
-  /// Of all that this one waits for.
+  /// Returns the total size of the records for which the node `waits` is waiting.
   size_t bytes_for(NodeId waits) const {
     size_t bytes = 0;
     for (const Work& work : works_) {
@@ -49,12 +49,12 @@ class LargeWork {
              (work.bytes < bytes || kind == IdKind::kLog || kind == IdKind::kLogApply);
     });
   }
-  /// Forgets those that have taken too long.
+  /// Stops tracking work that has exceeded its time allowance.
   void expire(uint64_t now_us) {
     std::erase_if(works_, [now_us](const Work& work) { return work.until_us < now_us; });
   }
 
-  /// Calls `tell(waits, id, key_hash)` for each.
+  /// Calls `tell(waits, id, key_hash)` for each tracked record.
   template <typename Tell>
   void tell(const Tell& tell) {
     for (const Work& work : works_) {

@@ -8,15 +8,15 @@
 
 namespace kindred {
 
-/// Carries batches of messages to the one thread that takes them. `wake` is called, on the sender's
-/// thread, only for the batch that finds the box empty: one wake serves all that come until the
-/// receiver takes them.
+/// A message queue with many senders and one receiving thread. `wake` is called on the sender's
+/// thread, and only when the queue was empty, so one wakeup covers all messages until the next
+/// take().
 template <typename T>
 class Mailbox {
  public:
   explicit Mailbox(std::function<void()> wake) : wake_(std::move(wake)) {}
 
-  /// Any thread. `batch` is empty afterwards.
+  /// Moves all messages out of `batch` into the queue. May be called from any thread.
   void post(std::vector<T>* batch) {
     if (batch->empty()) {
       return;
@@ -43,7 +43,8 @@ class Mailbox {
     post(&batch);
   }
 
-  /// The receiver's thread: replaces `messages` by all that came, in order for each sender.
+  /// Replaces `messages` with the queued messages, preserving each sender's order. Only the
+  /// receiving thread may call this.
   void take(std::vector<T>* messages) {
     messages->clear();
     const std::lock_guard lock(mutex_);

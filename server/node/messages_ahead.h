@@ -8,11 +8,11 @@
 
 namespace kindred {
 
-/// Messages of a frame that each need the state of one key, kept until those keys are brought near.
-/// The frame must live. One thread.
+/// Buffers single-key messages from a frame so that their keys can be prefetched together. The
+/// frame must outlive the buffered messages. This class is not thread-safe.
 class MessagesAhead {
  public:
-  /// False for any other message. Not where is_full().
+  /// Buffers a Replicate or Fetch message, and returns false for other kinds. Requires !is_full().
   [[nodiscard]] bool take(const Message& message) {
     if (const auto* write = std::get_if<Replicate>(&message)) {
       keep(*write, write->key);

@@ -9,7 +9,8 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kNewsTickMs = 50;
-/// Clients that track come and go. Each beginning makes all nodes look for keys that expire.
+/// Tracking stays on for this long after the last tracking client leaves, because turning it on
+/// again makes all nodes scan for expiring keys.
 constexpr uint64_t kTracksOnUs = 10'000'000;
 
 }  // namespace
@@ -52,7 +53,7 @@ void NewsDesk::poll(Asker asker, Question question) {
   if (question.is_announcement()) {
     return poll(std::move(question), [](const Tally&, bool) {});
   }
-  // CLIENT TRACKING asks for nothing, without words: it waits until all know that this node tracks.
+  // CLIENT TRACKING sends an empty barrier query to wait until all nodes know that tracking is on.
   const bool awaits_all = question.kind == Question::Kind::kNothing || question.is_about_scripts();
   const bool begins_tracking = question.kind == Question::Kind::kNothing && question.words.empty();
   if (begins_tracking) {

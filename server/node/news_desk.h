@@ -13,31 +13,32 @@
 
 namespace kindred {
 
-/// Runs a node's Polls and its ChangeFeed: gives them time, the workers and the links. Worker 0's
-/// thread.
+/// Connects a node's Polls and ChangeFeed to the clock, the workers and the peer links. It runs on
+/// worker 0's thread.
 class NewsDesk final : private PollPorts, private ChangeFeedPorts {
  public:
   struct Outlets {
-    /// The payload of a frame of kind kPublication.
+    /// Sends `payload` in a kPublication frame.
     std::function<void(NodeId to, std::string_view payload)> send;
-    /// The same in two pieces, of which the second is large.
+    /// Sends a kPublication frame whose payload is `begin` followed by the large value `rest`.
     std::function<void(NodeId to, std::string_view begin, const Value& rest)> send_large;
     /// See ChangeFeedPorts.
     std::function<void(uint32_t classes)> adopt_classes;
   };
 
-  /// `workers` and `shared` outlive the desk.
+  /// `workers` and `shared` must outlive this object.
   NewsDesk(std::vector<std::unique_ptr<Worker>>& workers, NodeShared& shared, Outlets outlets);
 
-  /// `sets_events_for_all`: a client gave notify-keyspace-events.
+  /// Applies the settings. `sets_events_for_all` is true if a client set notify-keyspace-events,
+  /// which then spreads to all nodes.
   void set_config(const Config& config, bool sets_events_for_all);
   void set_peers(std::vector<NewsPeer> peers);
-  /// Asks all members.
+  /// Sends a query to all members.
   void poll(Question question, Polls::Done done);
-  /// NodeService::poll().
+  /// Implements NodeService::poll().
   void poll(Asker asker, Question question);
   void tell_changes(Changes changes);
-  /// False where it is malformed.
+  /// Handles a peer's kPublication payload. Returns false if it is malformed.
   [[nodiscard]] bool receive(NodeId from, std::string_view payload);
 
  private:
@@ -63,7 +64,7 @@ class NewsDesk final : private PollPorts, private ChangeFeedPorts {
   std::vector<NewsPeer> peers_;
   Polls::Scope scope_ = Polls::Scope::kCluster;
   uint32_t patience_ms_ = 0;
-  uint64_t tracked_us_ = 0;  // when a client last did
+  uint64_t tracked_us_ = 0;  // The last time at which any client had tracking enabled.
   Polls polls_;
   ChangeFeed feed_;
   Timer tick_;

@@ -33,9 +33,9 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-/// Writing and syncing take about a quarter of a busy node's time, on threads of their own. An
-/// engine that never blocks has none; one that is opened for each worker needs their number to
-/// stay.
+/// Returns the number of workers. By default a quarter of the cores is left for the threads that
+/// write and sync. All cores are used if the engine never blocks, and so has no such threads, or if
+/// it is opened once per worker, and so needs the worker count to stay the same.
 uint8_t workers_wanted(const Config& config, const plugins::EngineFactory* engine) {
   const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
   const bool takes_all =
@@ -142,7 +142,7 @@ void Node::accept(int socket, bool with_tls) {
   }
 }
 
-// Protected mode: whoever needs no password must come from this machine.
+// Returns true if protected mode rejects the client: it is remote and no password is required.
 bool Node::is_stranger(int socket) const {
   return config_->protected_mode && users_->default_user().needs_no_password() &&
          !is_loopback(peer_of(socket).host);
@@ -181,7 +181,7 @@ int Node::run() {
     }
   }
   membership_.emplace(membership_config(), *this);
-  // Until each worker has told how far its copies are, nothing is stored or handed over.
+  // Until every worker has reported its progress, assume that no transfer or handoff is complete.
   worker_progress_.assign(workers_.size(), MemberProgress{0, {}, true});
   membership_->set_progress(worker_progress_.front(), local_time());
   membership_->start(std::move(loaded_record_), local_time());
@@ -189,8 +189,8 @@ int Node::run() {
   is_running_ = true;
   loop.run();
   is_running_ = false;
-  // At once: what others pass on while the engine closes would wait for its end, and nobody could
-  // say what became of it.
+  // Close the peer links first. Requests forwarded here while the engine closes would otherwise
+  // hang and end with an unknown outcome.
   links_.reset();
 
   for (const auto& worker : workers_) {
@@ -230,7 +230,7 @@ void Node::write_pidfile() {
   }
 }
 
-// On the main thread, once for each worker that has taken in the first document.
+// Runs on the main thread once for each worker that has installed the first cluster configuration.
 void Node::finish_install(const Inventory& inventory) {
   inventory_damaged_ += inventory.damaged;
   if (inventory.status.code == plugins::StatusCode::kCorruption) {
@@ -242,27 +242,27 @@ void Node::finish_install(const Inventory& inventory) {
     return;
   }
   if (inventory.damaged > 0) {
-    log_.warning(std::to_string(inventory.damaged) + " damaged records were put aside");
+    log_.warning(std::to_string(inventory.damaged) + " damaged records were quarantined");
   }
   known_copies_ += inventory.known_copies;
   if (--installs_missing_ == 0) {
     drop_taken_copies();
     are_copies_known_ = true;
     copies_known_us_ = Loop::mono_us();
-    after_membership_step();  // by then it may serve
+    after_membership_step();  // This may start serving clients.
     take_early();
   }
 }
 
-// Once the copies are known, and the cluster's time: what is coordinated before could be off by
-// this machine's clock.
+// Starts serving once the startup scan is done and the cluster time is known. Any earlier, requests
+// would depend on the local clock, which may be wrong.
 void Node::begin_serving() {
   ready_ = true;
   ready_timer_->start(0, kReadyCheckMs);
 }
 
-// Clients that come right after the log line should find their quorums: members that start together
-// are waited for, for a while.
+// Logs "Ready to accept connections". It first waits briefly for the other members, so that clients
+// that connect immediately afterwards find a quorum.
 void Node::announce_when_ready() {
   refresh_view();
   const bool all_up = membership_->members_up() == document_->members.size();
@@ -278,7 +278,7 @@ void Node::announce_when_ready() {
 
 void Node::tell_manager(std::string_view state) {
   if (!tell_service_manager(state)) {
-    log_.warning("can't tell the service manager " + std::string(state) + " by NOTIFY_SOCKET");
+    log_.warning("can't send the service manager " + std::string(state) + " through NOTIFY_SOCKET");
   }
 }
 
@@ -287,16 +287,17 @@ void Node::stop() {
     return;
   }
   stopping_ = true;
-  log_.notice("Asked to stop: finishing what is in flight");
+  log_.notice("Shutting down: finishing the requests in flight");
   tell_manager("STOPPING=1");
   ready_timer_->stop();
   listeners_.clear();
-  // Shards take requests until no worker's clients need them to finish what has begun.
+  // Shards must accept requests until the clients of all workers have finished their current
+  // commands.
   stop_workers(&Worker::finish_begun,
                [this] { stop_workers(&Worker::drain, [this] { workers_.front()->quit(); }); });
 }
 
-/// Runs a part of the stop at each worker, then `next` at worker 0.
+/// Runs one shutdown phase on every worker, then calls `next` on worker 0.
 void Node::stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
                         std::function<void()> next) {
   stops_missing_ = workers_.size();
@@ -311,9 +312,11 @@ void Node::stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
   post_to_all([part, timeout_ms, done](Worker& worker) { (worker.*part)(timeout_ms, done); });
 }
 
-// A stop is clean once all that was written is on the device, whatever the durability.
+// Syncs and closes the engines. A shutdown is recorded as clean only after all writes are on disk,
+// regardless of the durability setting.
 std::string Node::close_engines() {
-  const bool has_news = !are_writes_held();  // else the files of the last run still say all
+  // If writes were blocked throughout this run, the previous run's files are still accurate.
+  const bool has_news = !are_writes_held();
   for (const auto& engine : engines_) {
     plugins::Status status;
     if (engine_capabilities_.can_sync && has_news) {
@@ -344,7 +347,8 @@ void Node::persist(const NodeRecord& record, PersistToken token) {
   }
 }
 
-// What can't be stored is not answered for; it is tried again, since a disk may come back.
+// Writes the next node record. A failed write is not acknowledged and is retried, because the disk
+// may recover.
 void Node::persist_next() {
   background_->post([this, content = persisting_.front().bytes] {
     const std::string error = directory_->write(kNodeRecordFile, content);

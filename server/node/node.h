@@ -36,14 +36,14 @@
 
 namespace kindred {
 
-/// What a node's run leaves to the next one in the same process.
+/// The state passed to the next Node when the node restarts within the same process.
 struct NextRun {
-  bool copies_filling = false;  // they may lack what they acknowledged
-  bool salvages = false;        // the engine's files are damaged: keep what can be read
+  bool copies_filling = false;  // The replicas may have lost acknowledged writes.
+  bool salvages = false;  // The engine's files are damaged, so readable records must be salvaged.
 };
 
-/// The process's one node: its directory, engine, workers, links and membership. Lives on the main
-/// thread, which is worker 0's.
+/// A cluster node. It owns the data directory, storage engine, workers, peer links and membership.
+/// Each process has one, which runs on the main thread together with worker 0.
 class Node final : public NodeControl,
                    public MembershipPorts,
                    public PeerLinkEvents,
@@ -53,41 +53,43 @@ class Node final : public NodeControl,
   struct Setup {
     Config config;
     std::string version;
-    const plugins::Registry* engines = nullptr;  // outlives the node, as do the next two
+    /// The two registries and the log must outlive the node.
+    const plugins::Registry* engines = nullptr;
     const plugins::ResolverRegistry* resolvers = nullptr;
     Log* log = nullptr;
     NextRun inherited;
   };
 
-  /// Locks the directory, opens the engine and listens. Null with `error` set where it can't.
+  /// Locks the data directory, opens the engine and starts listening. Returns null and sets `error`
+  /// on failure.
   static std::unique_ptr<Node> open(Setup setup, std::string* error);
   ~Node() override;
 
-  /// Serves until it is told to stop (SIGTERM, SIGINT, SHUTDOWN), or until the node left its
-  /// cluster; the process's exit code.
+  /// Serves requests until SIGTERM, SIGINT or SHUTDOWN, or until the node leaves its cluster.
+  /// Returns the process exit code.
   int run();
-  /// After run(): set where the node is to be opened and run again.
+  /// After run() has returned, holds a value if the node must be reopened and run again.
   const std::optional<NextRun>& next_run() const { return next_run_; }
 
  private:
   struct ActorQuestion {
     Asker asker;
     std::vector<ActorId> actors;
-    std::vector<std::string> names;  // as far as they are known
+    std::vector<std::string> names;  // The node name for each actor, or empty if it is unknown.
     size_t answers_missing = 0;
     uint64_t deadline_us = 0;
   };
   struct BackupQuestion {
     Asker asker;
     std::string name;
-    std::vector<NodeId> missing;  // members that have not answered
+    std::vector<NodeId> missing;  // The members that have not answered yet.
     RingFigures figures;
     uint64_t deadline_us = 0;
   };
 
   explicit Node(Setup setup);
 
-  // Before it listens (node_start.cc).
+  // Opening storage at startup (node_start.cc).
   std::string open_engines();
   std::string open_engine(unsigned index, const plugins::OpenOptions& options);
   std::string note_run(const BootSituation& situation);
@@ -116,8 +118,9 @@ class Node final : public NodeControl,
                     std::function<void()> next);
   void write_pidfile();
 
-  // Keyspaces, and what else the document says beside the ring (node_keyspaces.cc).
-  /// `done` gets the outcome (see MembershipPorts::change_done).
+  // Keyspace and database changes in the cluster configuration (node_keyspaces.cc).
+  /// Proposes a configuration change. `done` receives the outcome (see
+  /// MembershipPorts::change_done).
   void edit_document(Membership::DocumentEdit edit,
                      std::function<void(std::string_view error, uint64_t epoch)> done) override;
   void regroup(Asker asker, Keyspaces wanted, uint64_t count);
@@ -130,10 +133,11 @@ class Node final : public NodeControl,
   void tell_operator(std::string_view text) override { log_.notice(text); }
   void after_all_workers(const std::function<void()>& done);
   void answer_count(Asker asker, const std::string& error, uint64_t count);
-  /// Logs what the document's keyspaces ask and this node lacks, where they differ from `before`.
+  /// Warns about keyspaces that newly name an unknown resolver. For the first configuration, also
+  /// warns about `keyspace` directives that disagree with it.
   void look_at_keyspaces(const Keyspaces& before, bool is_first);
 
-  // News (node_news.cc).
+  // Notifications between nodes (node_news.cc).
   void open_news();
   void refresh_news_peers();
 
@@ -153,12 +157,12 @@ class Node final : public NodeControl,
   std::string why_not_ready() const;
   std::string ring_status(const RingFigures& sum) const;
 
-  // Membership's driver (node_membership.cc).
+  // Driving the membership state machine (node_membership.cc).
   static LocalTime local_time();
   Address announced(uint16_t announce_port, uint16_t port) const;
   MembershipConfig membership_config() const;
   void after_membership_step();
-  /// A ring change; `done` gets its outcome (see MembershipPorts::change_done).
+  /// Requests a ring change. `done` receives the outcome (see MembershipPorts::change_done).
   void change_ring(const RingChange& change,
                    std::function<void(std::string_view error, uint64_t epoch)> done);
   void commit_ring(std::function<void(std::string_view error, uint64_t epoch)> done);
@@ -181,7 +185,7 @@ class Node final : public NodeControl,
   void sum_worker_figures(const std::function<void(const WorkerFigures&)>& done);
   void hear_yielding(NodeId member);
 
-  // Questions to the whole node (node_questions.cc).
+  // Queries that span workers or nodes (node_questions.cc).
   std::vector<NodeId> owners_in_reach(uint16_t partition) override;
   bool is_in_reach(NodeId node) override;
   void ask_count(NodeId holder, uint64_t question, DatabaseId database,
@@ -199,7 +203,7 @@ class Node final : public NodeControl,
   using BackupDone = std::function<void(const std::string& error)>;
   std::string why_no_checkpoint() const;
   void make_backup(const std::string& name, const BackupDone& done);
-  /// What was acknowledged before, in the directory `target`, which is made.
+  /// Creates the directory `target` with a checkpoint of all writes acknowledged so far.
   void make_checkpoint(const std::string& target, const BackupDone& done);
   void write_checkpoint(const std::string& target, const BackupDone& done);
   void note_saved();
@@ -214,7 +218,7 @@ class Node final : public NodeControl,
   void end_late_questions();
   void answer_control(const LinkHello& from, const ControlMessage& message);
 
-  // What SCRIPT LOAD brought (node_scripts.cc).
+  // Replication of scripts loaded with SCRIPT LOAD (node_scripts.cc).
   void load_scripts();
   void save_scripts();
   std::string scripts_file() const;
@@ -225,15 +229,15 @@ class Node final : public NodeControl,
   void ask_scripts(const LinkHello& peer);
   void hear_script(std::string_view body, uint64_t stamp_ms);
   void hear_script_flush(uint64_t flushed_ms);
-  /// False where the message is of something else.
+  /// Handles a script replication message. Returns false for any other message.
   bool answer_scripts(const LinkHello& from, const ControlMessage& message);
 
-  // Libraries of functions (node_libraries.cc).
+  // Replication of function libraries (node_libraries.cc).
   void load_libraries();
   void save_libraries(std::function<void(const std::string& error)> done);
   void compare_libraries();
   void tell_digest(const Address& to);
-  /// False where the message is of something else.
+  /// Handles a library replication message. Returns false for any other message.
   bool answer_libraries(const LinkHello& from, const ControlMessage& message);
   void answer_known(const Address& from, const LibrariesKnown& known);
   void hear_libraries(const std::string& bytes);
@@ -317,48 +321,54 @@ class Node final : public NodeControl,
   Log& log_;
   std::shared_ptr<const Config> config_;
   uint8_t worker_count_ = 1;
-  std::shared_ptr<const Users> own_users_;        // as this node's configuration and file say
-  std::shared_ptr<const Users> users_;            // with what the cluster says
-  uint32_t acl_loads_ = 0;                        // under way
-  std::shared_ptr<const TlsContext> client_tls_;  // null: no tls-port
+  std::shared_ptr<const Users> own_users_;  // The users from the local directives and ACL file.
+  std::shared_ptr<const Users> users_;  // `own_users_` overridden by the cluster's users.
+  uint32_t acl_loads_ = 0;  // The number of ACL LOAD commands in progress.
+  std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
   std::shared_ptr<ScriptStore> scripts_ = std::make_shared<ScriptStore>();
   std::atomic<bool> is_scripts_save_due_ = false;
-  std::map<NodeId, uint64_t> scripts_travel_until_us_;  // large ones, to that peer
+  /// For each peer, the estimated time at which the large scripts sent to it will have arrived.
+  std::map<NodeId, uint64_t> scripts_travel_until_us_;
   std::shared_ptr<LibraryStore> libraries_ = std::make_shared<LibraryStore>();
   uint64_t libraries_compared_us_ = 0;
-  uint64_t libraries_saved_ = 0;  // the digest of those in the file; background_'s
+  /// The digest of the libraries on disk. After startup, only `background_` accesses it.
+  uint64_t libraries_saved_ = 0;
   std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
 
   std::unique_ptr<NodeDirectory> directory_;
   NodeRecord loaded_record_;
-  std::vector<std::unique_ptr<plugins::Engine>> engines_;  // one, or one a worker
+  std::vector<std::unique_ptr<plugins::Engine>> engines_;  // One shared engine, or one per worker.
   plugins::Capabilities engine_capabilities_;
-  std::optional<HeldWrites> held_writes_;  // where the disk took no writes as this run began
-  bool has_written_ = true;  // false until the engine first took a write in such a run
+  std::optional<HeldWrites> held_writes_;  // Present if the disk was not writable at startup.
+  /// After starting on an unwritable disk, this is false until the first successful write.
+  bool has_written_ = true;
   NodeShared shared_;
-  std::atomic<bool> is_running_{false};  // worker 0 takes errands
+  std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.
   std::vector<std::unique_ptr<Worker>> workers_;
 
-  // All below live on worker 0's loop and go before it.
+  // The members below use worker 0's event loop, so they must be destroyed before it.
   std::optional<PeerLinks> links_;
   std::vector<std::unique_ptr<TcpListener>> listeners_;
-  std::unique_ptr<AdminServer> admin_;  // null: no admin-port
+  std::unique_ptr<AdminServer> admin_;  // Null unless admin-port is set.
   std::optional<Membership> membership_;
   std::optional<Timer> membership_timer_;
   std::optional<Timer> ready_timer_;
   std::optional<Timer> question_timer_;
   std::optional<NewsDesk> news_;
-  std::optional<Regrouper> regrouper_;  // from the first document on
+  std::optional<Regrouper> regrouper_;  // Created with the first cluster configuration.
   std::optional<Timer> regroup_timer_;
   std::vector<std::unique_ptr<SignalWatcher>> signals_;
 
-  bool is_drained_ = false;  // RING DRAIN
+  bool is_drained_ = false;  // Set by RING DRAIN.
   uint64_t yielding_told_us_ = 0;
-  static constexpr size_t kPeersKnownMax = 4096;  // of those that no document lists
-  std::set<NodeId> known_peers_;                  // that have sent a frame since this node started
-  std::map<NodeId, uint64_t> yielding_until_us_;  // drained peers, as long as they say so
-  std::vector<std::pair<Address, bool>> link_changes_;  // told to membership between its steps
+  /// Bounds the state kept for peers that are not in the cluster configuration.
+  static constexpr size_t kPeersKnownMax = 4096;
+  std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
+  /// For each drained peer, the time at which its last drain announcement expires.
+  std::map<NodeId, uint64_t> yielding_until_us_;
+  /// Link up and down events, queued for delivery between membership steps.
+  std::vector<std::pair<Address, bool>> link_changes_;
   std::map<NodeId, Address> peer_addresses_;
   struct EarlyFrame {
     LinkHello from;
@@ -366,21 +376,25 @@ class Node final : public NodeControl,
     std::string payload;
   };
   static constexpr size_t kEarlyBytesMax = size_t{4} << 20;
-  std::vector<EarlyFrame> early_frames_;  // taken in once all workers have the first document
+  /// Frames buffered until all workers have installed the first cluster configuration.
+  std::vector<EarlyFrame> early_frames_;
   size_t early_bytes_ = 0;
   std::shared_ptr<const ClusterDocument> document_;
   NodeId self_ = 0;
   std::shared_ptr<const ClusterView> view_;
   uint8_t installs_missing_ = 0;
-  bool are_copies_known_ = false;  // by all workers
+  bool are_copies_known_ = false;  // True once all workers have scanned their stored records.
   uint64_t copies_known_us_ = 0;
-  bool ready_ = false;  // they are, and so is the cluster's time
+  bool ready_ = false;  // True once the startup scan is done and the cluster time is known.
   uint64_t links_swept_us_ = 0;
-  std::optional<LiveMembers> members_of_view_;  // that view_ was made with
+  std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
   GossipCount gossip_;
   uint64_t inventory_damaged_ = 0;
-  std::optional<SaveMark> save_;  // of the last clean stop, until all workers have begun
-  uint64_t known_copies_ = 0;     // at the start, without reading their records
+  /// Identifies the Merkle trees saved at the last clean shutdown. It is reset once all workers
+  /// have started.
+  std::optional<SaveMark> save_;
+  /// The number of replicas restored at startup without scanning their records.
+  uint64_t known_copies_ = 0;
 
   KeyCounts key_counts_{*this};
   std::map<uint64_t, ActorQuestion> actor_questions_;
@@ -393,31 +407,35 @@ class Node final : public NodeControl,
   uint64_t last_question_ = 0;
   uint64_t rejected_connections_ = 0;
   size_t next_worker_ = 0;
-  // Routing of peers' messages where there are several workers.
+  // Splits incoming frames among the workers. It is present only if there are several workers.
   std::optional<MessageReader> router_;
-  std::vector<FrameBuilder> routed_;  // by worker
+  std::vector<FrameBuilder> routed_;  // Indexed by worker.
 
   struct Persisting {
     PersistToken token = 0;
     std::string bytes;
   };
-  std::deque<Persisting> persisting_;  // the front one is on its way to the disk
+  std::deque<Persisting> persisting_;  // Node records to write. The first one is being written.
   std::optional<Timer> persist_retry_;
   bool is_persist_failing_ = false;
-  std::vector<StorageTrouble> troubles_;  // by worker
+  std::vector<StorageTrouble> troubles_;  // Indexed by worker.
   std::string trouble_text_;
-  DurabilityDirective least_durability_ = DurabilityDirective::kNone;  // so far in this run
-  DurabilityDirective boot_durability_ = DurabilityDirective::kNone;   // what the boot file gets
+  /// The weakest durability used since the node started.
+  DurabilityDirective least_durability_ = DurabilityDirective::kNone;
+  /// The durability to record in the boot file.
+  DurabilityDirective boot_durability_ = DurabilityDirective::kNone;
   std::optional<Timer> reopen_check_;
   uint64_t salvaged_ranges_lost_ = 0;
 
   const NextRun inherited_;
   std::optional<NextRun> next_run_;
   bool stopping_ = false;
-  size_t stops_missing_ = 0;  // workers that have not done the present part of the stop
+  /// The number of workers that have not finished the current shutdown phase.
+  size_t stops_missing_ = 0;
   int exit_code_ = 0;
   std::optional<BackgroundThread> background_;
-  std::optional<BackgroundThread> backup_thread_;  // engines take their time
+  /// Checkpoints are slow, so they have their own thread.
+  std::optional<BackgroundThread> backup_thread_;
 };
 
 }  // namespace kindred

@@ -1,4 +1,4 @@
-// What the admin pages tell, and to whom.
+// Supplies the admin pages with their content and access rules.
 #include <algorithm>
 
 #include "server/node/node.h"
@@ -45,7 +45,8 @@ void Node::answer_admin(AdminPage page, const AdminServer::Respond& respond) {
   }
 }
 
-/// For those who send clients to nodes; empty: it is ready.
+/// Returns the reason that /readyz reports to load balancers, or an empty string if the node is
+/// ready.
 std::string Node::why_not_ready() const {
   if (stopping_) {
     return "stopping";
@@ -54,7 +55,7 @@ std::string Node::why_not_ready() const {
     return "drained: other nodes coordinate";
   }
   if (document_ == nullptr) {
-    return "in no cluster yet";
+    return "not in a cluster yet";
   }
   if (!are_copies_known_) {
     return "loading: the stored records are being checked";
@@ -65,7 +66,7 @@ std::string Node::why_not_ready() const {
   return ready_timer_->active() ? "waiting for the other members" : "";
 }
 
-/// RING STATUS in RESP3; empty where the node is in no cluster.
+/// Returns the RESP3 reply to RING STATUS, or an empty string if the node has not joined a cluster.
 std::string Node::ring_status(const RingFigures& sum) const {
   if (document_ == nullptr) {
     return "";

@@ -1,4 +1,4 @@
-// Backups: a copy of what every member holds.
+// RING BACKUP, which makes each member write a backup of its own data.
 #include <algorithm>
 #include <filesystem>
 
@@ -47,7 +47,7 @@ void Node::backup(Asker asker, const BackupRequest& request) {
     add_backup(id, self_, error, backup_place_of(*directory_, name));
   });
   for (const NodeId member : unable) {
-    add_backup(id, member, "it is down", "");
+    add_backup(id, member, "the node is down", "");
   }
 }
 
@@ -87,7 +87,7 @@ void Node::end_late_backups(uint64_t now_us) {
     }
   }
   for (const auto& [id, member] : late) {
-    add_backup(id, member, "it did not answer", "");
+    add_backup(id, member, "the node did not answer", "");
   }
 }
 
@@ -100,23 +100,25 @@ void Node::answer_backup(const LinkHello& from, const MakeBackup& asked) {
   });
 }
 
-/// Empty: the engine can make them.
+/// Returns why the engine cannot make checkpoints, or an empty string if it can.
 std::string Node::why_no_checkpoint() const {
   const bool can = engine_capabilities_.checkpoint && !engine_capabilities_.thread_bound;
-  return can ? "" : "the storage engine '" + config_->storage_engine + "' has no checkpoints";
+  return can ? "" : "the storage engine '" + config_->storage_engine + "' does not support checkpoints";
 }
 
 void Node::make_backup(const std::string& name, const BackupDone& done) {
   if (document_ != nullptr && document_->regrouping.is_under_way()) {
-    return done("keys are being moved for a keyspace's TOGETHER");
+    return done("keys are being moved after a KEYSPACE TOGETHER change; retry when that has "
+                "finished");
   }
-  // A name that is told by a peer becomes a path here.
+  // Validate the name, because it may come from a peer and becomes part of a path.
   const bool is_name = !name.empty() && name.front() != '.' && name.find('/') == std::string::npos;
-  const std::string error = is_name ? why_no_checkpoint() : "no name for a backup";
+  const std::string error = is_name ? why_no_checkpoint() : "invalid backup name";
   return error.empty() ? make_checkpoint(backup_place_of(*directory_, name), done) : done(error);
 }
 
-// What was acknowledged before is with the engines once every worker's writes are.
+// Wait until every worker's pending writes have reached the engines, so that the checkpoint
+// contains all acknowledged writes.
 void Node::make_checkpoint(const std::string& target, const BackupDone& done) {
   const auto missing = std::make_shared<size_t>(workers_.size());
   post_to_all([this, missing, target, done](Worker& worker) {
@@ -138,7 +140,7 @@ void Node::make_checkpoint(const std::string& target, const BackupDone& done) {
 void Node::write_checkpoint(const std::string& target, const BackupDone& done) {
   std::string record;
   encode_node_record(membership_->record(), &record);
-  log_.notice("Backup '" + target + "' begins");
+  log_.notice("Backup '" + target + "' started");
   const std::string libraries = encode_libraries_file(libraries_->all());
   backup_thread_->post([this, target, record, libraries, engine = config_->storage_engine, done] {
     const std::string error =

@@ -16,13 +16,14 @@ namespace kindred {
 
 namespace {
 
-/// On any thread. What is wrong, as a whole reply line; empty: done.
+/// Rewrites the configuration file. Returns an error reply, or an empty string on success. May be
+/// called from any thread.
 std::string rewrite_file(const Config& config) {
   constexpr std::string_view kFailed = "ERR Rewriting config file: ";
   const std::string& path = config.config_file;
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
-  // An empty file sets failbit: nothing was read.
+  // An empty file sets failbit, which is not an error here.
   if (!stream || (!(text << stream.rdbuf()) && stream.bad())) {
     return std::string(kFailed) + std::strerror(errno);
   }
@@ -54,8 +55,8 @@ void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::strin
       effective_durability(changed.durability, engine_capabilities_);
   if (error.empty() && durability < least_durability_ && are_writes_held()) {
     error =
-        "ERR CONFIG SET failed (possibly related to argument 'durability') - the disk takes no "
-        "writes";
+        "ERR CONFIG SET failed (possibly related to argument 'durability') - the disk is "
+        "not writable";
   }
   if (error.empty() && durability < least_durability_) {
     note_durability(asker, std::move(settings), durability);
@@ -95,8 +96,9 @@ void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::strin
   answer_status(asker, error);
 }
 
-// Before anything is acknowledged by it: after a crash the next start goes by the least that there
-// was in this run. Once it is known, the settings are looked at again.
+// Records a weaker durability in the boot file and then retries the CONFIG SET. The record must
+// come first, because crash recovery needs to know the weakest durability with which writes were
+// acknowledged.
 void Node::note_durability(Asker asker, std::vector<std::pair<std::string, std::string>> settings,
                            DurabilityDirective durability) {
   boot_durability_ = std::min(boot_durability_, durability);

@@ -19,7 +19,7 @@ std::string directory_failure(const std::string& what, const std::string& path) 
   return what + " '" + path + "': " + std::strerror(errno);
 }
 
-/// `error` as given, with errno as it is now.
+/// Closes `file` without changing errno, and returns `error`.
 std::string closed(int file, std::string error) {
   const int cause = errno;
   ::close(file);
@@ -55,13 +55,14 @@ std::string write_content(const std::string& path, std::string_view content) {
 
 std::unique_ptr<NodeDirectory> NodeDirectory::open(const std::string& path, std::string* error) {
   if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
-    *error = directory_failure("can't make the directory", path);
+    *error = directory_failure("can't create the directory", path);
     return nullptr;
   }
   const std::string lock_path = path + "/lock";
   int lock = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (lock < 0 && errno == EROFS) {
-    lock = ::open(lock_path.c_str(), O_RDONLY | O_CLOEXEC);  // it is there where a node has lived
+    // On a read-only file system, use the lock file left by an earlier run.
+    lock = ::open(lock_path.c_str(), O_RDONLY | O_CLOEXEC);
   }
   if (lock < 0) {
     *error = directory_failure("can't open", lock_path);

@@ -7,22 +7,24 @@
 
 namespace kindred {
 
-/// A node's data directory, locked: no other process can open it while this object lives. Files are
-/// written to the side, synced and renamed, so that a reader finds the old or the new content.
-/// Errors are sentences that name the file; empty: done.
+/// A node's data directory, locked against other processes while this object exists. Files are
+/// replaced atomically by writing, syncing and renaming a temporary file. Errors are messages that
+/// name the file, and an empty string means success.
 class NodeDirectory {
  public:
-  /// Makes the directory (its parent exists) and locks it. Null with `error` set where it can't.
+  /// Creates the directory if necessary and locks it. Its parent must exist. Returns null and sets
+  /// `error` on failure.
   static std::unique_ptr<NodeDirectory> open(const std::string& path, std::string* error);
   ~NodeDirectory();
   NodeDirectory(const NodeDirectory&) = delete;
   NodeDirectory& operator=(const NodeDirectory&) = delete;
 
-  /// The content of a file; nullopt with an empty `error` where there is none.
+  /// Returns a file's contents, or nullopt on failure. A missing file leaves `error` empty.
   [[nodiscard]] std::optional<std::string> read(const std::string& name, std::string* error) const;
-  /// Returns when content and name are on the device. Any thread, one call at a time a file.
+  /// Replaces a file and waits until it is durable. Any thread may call this, but not concurrently
+  /// for the same file.
   [[nodiscard]] std::string write(const std::string& name, std::string_view content) const;
-  /// False where it could not be removed.
+  /// Removes a file. Returns false on failure.
   bool remove(const std::string& name) const;
 
   std::string path_of(const std::string& name) const { return path_ + "/" + name; }
@@ -33,11 +35,12 @@ class NodeDirectory {
   int lock_;
 };
 
-/// Replaces a file: written to the side, synced, renamed, readable by its owner alone. Empty: done;
-/// else errno tells the cause, too.
+/// Atomically and durably replaces a file, making it readable only by its owner. Returns an empty
+/// string on success. On failure, returns a message and leaves the cause in errno.
 [[nodiscard]] std::string replace_file(const std::string& path, std::string_view content);
 
-/// Names this run of the machine; empty where the system doesn't tell.
+/// Returns the kernel's boot ID, which changes at every reboot, or an empty string if it is
+/// unavailable.
 std::string machine_boot_id();
 
 }  // namespace kindred

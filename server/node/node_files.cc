@@ -18,9 +18,9 @@ std::string read_node_record(const std::string& path, std::string_view bytes, No
       break;
   }
   return "'" + path +
-         "', which says whose data this is, is damaged: move the whole directory away and start "
-         "the node with an empty one, and the other members fill it; where there are none, put "
-         "back the file 'node' of its last backup or save (see \"Damaged\" in docs/disks.md)";
+         "', the node's identity file, is damaged: move the whole directory away and start "
+         "with an empty one to bootstrap from the other members; if there are none, restore "
+         "the file 'node' from the last backup or save (see \"Damaged\" in docs/disks.md)";
 }
 
 std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
@@ -39,8 +39,8 @@ std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
   } else if (boot) {
     files->warning =
         "'" + directory.path_of(kBootFile) +
-        "', which says how the last run ended, is damaged: copies are filled from other "
-        "members' as after a crash, and the file is written anew";
+        "', which records how the last run ended, is damaged: assuming a crash, "
+        "bootstrapping the replicas from other members and rewriting the file";
   }
   return error;
 }

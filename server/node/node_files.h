@@ -9,18 +9,21 @@
 
 namespace kindred {
 
-/// What a node's directory tells of its life so far.
+/// The node metadata read from the data directory at startup.
 struct NodeFiles {
-  NodeRecord record;  // as of an empty directory where there is none
+  NodeRecord record;  // Default-constructed if the directory has no node record.
+  /// Empty if the boot file is missing or damaged, in which case the replicas are bootstrapped
+  /// again.
   std::optional<BootRecord>
-      boot;             // nothing also where it can't be read: its copies are filled then
-  std::string warning;  // for the log; may be empty
+      boot;
+  std::string warning;  // A message to log, if any.
 };
 
-/// Returns what is wrong with which file, and what can be done about it, in one line; or nothing.
+/// Reads the node record and boot file. Returns an empty string on success, or a one-line error
+/// that names the file and a remedy.
 [[nodiscard]] std::string read_node_files(const NodeDirectory& directory, NodeFiles* files);
 
-/// The same for the bytes of a node record that lies at `path`.
+/// Decodes the node record that was read from `path`. Errors are reported as in read_node_files().
 [[nodiscard]] std::string read_node_record(const std::string& path, std::string_view bytes,
                                            NodeRecord* record);
 

@@ -1,5 +1,5 @@
-// Keyspaces: what a client asks for goes into the cluster's document, and what that says is looked
-// at here for what this node can't do.
+// Applies keyspace changes to the cluster configuration, and warns about keyspaces that this node
+// cannot support.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -23,7 +23,8 @@ std::string known_names(const plugins::ResolverRegistry& resolvers) {
   return names;
 }
 
-/// How many it concerned into `count`; as Membership::DocumentEdit.
+/// Applies a KEYSPACE command and sets `*count` to the number of keyspaces affected. Returns an
+/// error reply, or an empty string on success.
 std::string apply_request(const KeyspaceRequest& request, Keyspaces* keyspaces, uint64_t* count) {
   *count = 0;
   if (request.kind == KeyspaceRequest::kSet) {
@@ -48,13 +49,13 @@ void Node::edit_document(Membership::DocumentEdit edit,
   after_membership_step();
 }
 
-// Answered once every worker goes by the new document.
+// The client is answered once every worker uses the new cluster configuration.
 void Node::change_keyspaces(Asker asker, const KeyspaceRequest& request) {
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
     return answer_count(
         asker,
-        "ERR this node knows no resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
+        "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
   }
   const auto count = std::make_shared<uint64_t>(0);
   Keyspaces wanted = document_->keyspaces;
@@ -116,7 +117,8 @@ void Node::swap_databases(Asker asker, uint8_t one, uint8_t other) {
   edit_document(
       [one, other,
        seen = std::make_shared<std::optional<ClusterDocument>>()](ClusterDocument* next) {
-        // Only when it is tried again may a swap that it finds be its own.
+        // The edit may be retried. Remember the configuration of the first attempt, so that a retry
+        // can recognise that its swap has already been applied.
         const ClusterDocument& first = *seen ? **seen : seen->emplace(*next);
         return kindred::swap_databases(one, other, first, next);
       },
@@ -129,7 +131,8 @@ void Node::swap_databases(Asker asker, uint8_t one, uint8_t other) {
       });
 }
 
-// Clients of the other nodes that ask after the answer find the change made.
+// Delays the reply until the other members have reached `epoch` or the deadline passes, so that
+// their clients see the change too.
 void Node::answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us) {
   ask_members(epoch, [this, asker, epoch, deadline_us](const MembersState& members) {
     if (members.any_behind && Loop::mono_us() < deadline_us) {
@@ -139,7 +142,7 @@ void Node::answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us) 
   });
 }
 
-// Once the mailboxes of all workers have been emptied of what is in them now.
+// Calls `done` once all workers have processed the messages that are now in their mailboxes.
 void Node::after_all_workers(const std::function<void()>& done) {
   const auto missing = std::make_shared<size_t>(workers_.size());
   post_to_all([this, missing, done](Worker&) {
@@ -180,9 +183,9 @@ void Node::look_at_keyspaces(const Keyspaces& before, bool is_first) {
   for (const Keyspace& keyspace : config_->keyspaces) {
     const Keyspace* committed = find_pattern(document_->keyspaces, keyspace.pattern);
     if (committed == nullptr || *committed != keyspace) {
-      log_.warning("The cluster says something else of keyspace '" + keyspace.pattern +
-                   "' than this node's directive, which counts only where it founds a cluster; "
-                   "KEYSPACE SET changes it");
+      log_.warning("The cluster's settings for keyspace '" + keyspace.pattern +
+                   "' differ from this node's directive, which applies only when forming a new "
+                   "cluster; use KEYSPACE SET to change them");
     }
   }
 }

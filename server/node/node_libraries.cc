@@ -1,5 +1,4 @@
-// Libraries of functions: all nodes come to the same ones, whichever was told of a change, and keep
-// them over restarts. See LibraryStore.
+// Replicates function libraries to all nodes and persists them across restarts. See LibraryStore.
 #include <optional>
 #include <string>
 #include <utility>
@@ -13,13 +12,13 @@ namespace kindred {
 
 namespace {
 
-/// A node asks another one so often whether they know the same.
+/// The interval at which a node compares its libraries and scripts with a random peer.
 constexpr uint64_t kCompareUs = 1'000'000;
 
-/// So much goes into one message, and one library more.
+/// The target size of a message. A message may exceed it by one library.
 constexpr size_t kToldBytes = size_t{1} << 20;
 
-/// Each of a size that leaves room for others on a link.
+/// Splits a library update into frames that are small enough not to monopolise a link.
 std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryNews& news) {
   std::vector<std::string> frames;
   LibraryNews part{news.flushed, {}};
@@ -44,12 +43,12 @@ std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryNews&
 
 }  // namespace
 
-/// What is missing comes from the other nodes.
+/// Loads the libraries from disk. Missing ones are fetched from other nodes later.
 void Node::load_libraries() {
   std::string error;
   const std::optional<std::string> file = directory_->read(kLibrariesFile, &error);
   if (!error.empty()) {
-    log_.warning("Functions are not loaded: " + error);
+    log_.warning("Could not load the function libraries: " + error);
   }
   if (!file) {
     return;
@@ -57,22 +56,22 @@ void Node::load_libraries() {
   LibraryNews news;
   if (!decode_libraries_file(*file, &news)) {
     log_.warning("'" + directory_->path_of(kLibrariesFile) +
-                 "' is damaged: functions come from other nodes; where there are none, load the "
-                 "libraries again, which writes the file anew, or put back that of a backup");
+                 "' is damaged: functions will be fetched from other nodes; if there are none, load "
+                 "the libraries again or restore the file from a backup");
     return;
   }
   libraries_->hear(news);
   libraries_saved_ = libraries_->digest();
 }
 
-/// `done` runs on this thread when all that is known now is on the disk.
+/// Saves the current libraries in the background, then calls `done` on this thread.
 void Node::save_libraries(std::function<void(const std::string& error)> done) {
   if (!background_) {
-    done("the node stops");
+    done("the node is shutting down");
     return;
   }
   background_->post([this, done = std::move(done)] {
-    // Whoever waited meanwhile finds that it is done.
+    // Skip the write if an earlier queued save has already stored this state.
     const uint64_t digest = libraries_->digest();
     std::string error;
     if (digest != libraries_saved_) {
@@ -81,7 +80,7 @@ void Node::save_libraries(std::function<void(const std::string& error)> done) {
     }
     workers_.front()->post_errand([this, done, error] {
       if (!error.empty()) {
-        log_.warning("Functions are not saved: " + error);
+        log_.warning("Could not save the function libraries: " + error);
       }
       done(error);
     });
@@ -100,11 +99,12 @@ void Node::tell_libraries(Asker asker, const LibraryNews& news) {
   save_libraries([this, asker](const std::string& error) {
     answer_status(asker, error.empty()
                              ? ""
-                             : "ERR done, but this node forgets it with its next start: " + error);
+                             : "ERR the change was applied, but this node could not save it to disk: " + error);
   });
 }
 
-/// Mends what was lost with a link, or while a node was away. Of scripts too.
+/// Compares libraries and scripts with a random peer, to recover updates that were missed while a
+/// link or node was down.
 void Node::compare_libraries() {
   const uint64_t now_us = Loop::mono_us();
   if (now_us < libraries_compared_us_ + kCompareUs || document_->members.size() == 1) {
@@ -151,7 +151,7 @@ bool Node::answer_libraries(const LinkHello& from, const ControlMessage& message
 void Node::answer_known(const Address& from, const LibrariesKnown& known) {
   LibraryNews theirs;
   if (!decode_libraries(known.stamps, &theirs)) {
-    log_.warning("Another node tells of its functions what can't be read");
+    log_.warning("Could not decode the function library list from another node");
     return;
   }
   for (const std::string& frame : frames_of(origin(), libraries_->missing_in(theirs))) {
@@ -166,15 +166,15 @@ void Node::answer_known(const Address& from, const LibrariesKnown& known) {
 void Node::hear_libraries(const std::string& bytes) {
   LibraryNews news;
   if (!decode_libraries(bytes, &news)) {
-    log_.warning("Another node tells of functions what can't be read");
+    log_.warning("Could not decode a function library update from another node");
     return;
   }
   const LibraryStore::Heard heard = libraries_->hear(news);
   for (const std::string& name : heard.superseded) {
     log_.warning(
         "The library '" + name +
-        "' is deleted: one that another node loaded at the same time has a function of the "
-        "same name");
+        "' was deleted because a library loaded concurrently on another node defines a "
+        "function of the same name");
   }
   if (heard.has_changed) {
     save_libraries([](const std::string&) {});

@@ -1,4 +1,5 @@
-// How the node drives its membership: time, links, and what follows from a document.
+// Drives the Membership state machine with timers and link events, and applies new cluster
+// configurations.
 #include <algorithm>
 #include <utility>
 #include <variant>
@@ -44,8 +45,8 @@ MembershipConfig Node::membership_config() const {
   return config;
 }
 
-// Between membership's steps: what happened to links meanwhile, then what its new state means for
-// the workers, then when it wants to be called next.
+// Runs after every membership step. It delivers queued link events, publishes the new state to the
+// workers and schedules the next tick.
 void Node::after_membership_step() {
   while (!link_changes_.empty()) {
     const auto changes = std::move(link_changes_);
@@ -100,7 +101,7 @@ void Node::copies_changed() {
   }
 }
 
-// The node has come as far as the worker that is furthest behind.
+// The node's overall progress is that of its slowest worker.
 void Node::copies_came(uint8_t worker, MemberProgress progress) {
   worker_progress_[worker] = std::move(progress);
   MemberProgress sum = worker_progress_.front();
@@ -221,7 +222,7 @@ void Node::refresh_view() {
   }
   shared_.set_member_statuses(std::move(statuses));
 
-  // Most steps are answers that change nothing: walking over all partitions for each is too much.
+  // Most membership steps change nothing, so avoid iterating over all partitions unless necessary.
   LiveMembers members = live_members();
   if (members_of_view_ == members && view_->document == document_ && view_->ready == ready_) {
     return;
@@ -253,7 +254,7 @@ void Node::installed(std::shared_ptr<const ClusterDocument> document, NodeId sel
     regrouper_.emplace(self_, static_cast<RegrouperPorts&>(*this));
     installs_missing_ = worker_count_;
     if (worker_count_ > 1) {
-      // A partition's worker is that of its slots, whatever the layer.
+      // The slot alone determines a key's worker, so routing can ignore ring layers.
       router_.emplace(document_->ring.slot_partitions());
       routed_.resize(worker_count_);
     }
@@ -302,7 +303,8 @@ void Node::alive_changed(NodeId member, bool is_up) {
   }
 }
 
-// Through the workers' mailboxes, behind the documents that were installed before.
+// Collects the highest timestamp of all shards. Using the mailboxes ensures that each worker has
+// first installed all earlier cluster configurations.
 void Node::collect_stamp(StampToken token) {
   struct Gathering {
     size_t missing;
@@ -366,10 +368,10 @@ void Node::link_down(const Address& address) {
   membership_timer_->start(0);
 }
 
-/// Data for a member that has not got the document yet, or not taken it in.
+/// Buffers a data frame that arrives before the workers have installed a cluster configuration.
 void Node::keep_early(const LinkHello& from, const Frame& frame) {
   if (early_bytes_ + frame.payload.size() > kEarlyBytesMax) {
-    return;  // as lost as on a link that breaks
+    return;  // Drop the frame. Senders already tolerate lost frames.
   }
   early_bytes_ += frame.payload.size();
   early_frames_.push_back({from, frame.header, std::string(frame.payload)});
@@ -379,7 +381,7 @@ void Node::take_early() {
   early_bytes_ = 0;
   for (const EarlyFrame& early : std::exchange(early_frames_, {})) {
     if (early.header.origin.cluster_id == document_->cluster_id) {
-      // What is malformed is no worse than lost; its link says so with the next frame.
+      // Treat a malformed buffered frame as lost.
       static_cast<void>(frame_arrived(early.from, Frame{early.header, early.payload}));
     }
   }
@@ -396,11 +398,12 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
     return true;
   }
   if (document_ == nullptr && frame.header.kind != FrameKind::kMembership) {
-    return true;  // there is nothing yet that it could be about
+    return true;  // Other frames are meaningless until this node has joined a cluster.
   }
   switch (frame.header.kind) {
     case FrameKind::kData:
-      // Who has just joined asks before this node has the document that says so, and is answered.
+      // A new member may send requests before this node learns that it joined. Remember its address
+      // for the replies.
       if (peer_addresses_.size() < kPeersKnownMax) {
         peer_addresses_.try_emplace(from.node, from.peer_address);
       }
@@ -436,11 +439,11 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
     case FrameKind::kPart:
     case FrameKind::kPartsKept:
     case FrameKind::kPartsSkipped:
-      break;  // the links keep these to themselves
+      break;  // PeerLinks handles these frames itself.
     case FrameKind::kChallenge:
     case FrameKind::kAnswer:
     case FrameKind::kWelcome:
-      return false;  // only before all others
+      return false;  // These frames are valid only during the handshake.
   }
   return true;
 }

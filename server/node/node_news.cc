@@ -1,4 +1,4 @@
-// What the node gives its NewsDesk.
+// Connects the NewsDesk to the node's links, settings and membership.
 #include <string>
 #include <utility>
 #include <vector>

@@ -1,5 +1,5 @@
-// What concerns all workers or other nodes: DBSIZE, INFO, CONFIG SET, FLUSHALL, and whose message
-// is whose.
+// Commands that span workers or nodes (DBSIZE, INFO, DCONTEXT, FLUSHALL), and the routing of peer
+// messages to workers.
 #include <algorithm>
 
 #include "protocol/peer/frame.h"
@@ -15,8 +15,8 @@ namespace {
 
 constexpr uint64_t kQuestionCheckMs = 50;
 
-/// The worker a message is for: replies carry the index of the shard that asked, the rest belongs
-/// to its partition.
+/// Returns the worker that must handle a message. Requests go to the worker of their partition.
+/// Replies carry the index of the requesting shard in their ID.
 template <typename WorkerOf>
 uint8_t receiver_of(const Message& message, const WorkerOf& worker_of) {
   return std::visit(
@@ -60,7 +60,8 @@ void Node::tell_still_at_it(NodeId waits, MessageId id) {
   send_frame(waits, control_frame(origin(), StillAtIt{id}));
 }
 
-// Any node may wait for the key: one that coordinates, or has passed a request on.
+// Report progress to all peers, because any of them may be coordinating or forwarding a request for
+// the key.
 void Node::key_moves(uint64_t key_hash) {
   if (key_hash == 0 || !shared_.transfers.key_moved(key_hash, Loop::mono_us()) || !is_running_) {
     return;
@@ -72,7 +73,7 @@ void Node::key_moves(uint64_t key_hash) {
   });
 }
 
-// A peer's frame holds messages for several workers: each gets its own in a frame of its own.
+// Splits a peer's data frame into one frame per destination worker.
 void Node::route_data(NodeId from, const Frame& frame) {
   if (!router_) {
     return;
@@ -86,7 +87,8 @@ void Node::route_data(NodeId from, const Frame& frame) {
   };
   ShardDriver* own = workers_.front()->driver();
   if (own != nullptr && own->partitions().layers() > 1) {
-    router_->set_partitions(own->partitions());  // what is its own it gets as it is read here
+    // Worker 0 uses messages as they are decoded here, so decode them with its full partition map.
+    router_->set_partitions(own->partitions());
   }
   router_->start(frame);
   workers_.front()->refresh_now();
@@ -105,7 +107,7 @@ void Node::route_data(NodeId from, const Frame& frame) {
   }
 }
 
-// One message, which belongs to one worker: it gets the bytes as they are.
+// A large frame holds a single message, so it is passed to its worker without copying.
 bool Node::large_frame_arrived(const LinkHello& from, const Frame& frame,
                                const boost::intrusive_ptr<ByteBlock>& assembled) {
   if (frame.header.kind != FrameKind::kData || document_ == nullptr || installs_missing_ > 0) {
@@ -162,7 +164,7 @@ void Node::count_keys(Asker asker, DatabaseId database) {
   key_counts_.begin(asker, database, partitions, config_->request_timeout_ms, Loop::mono_us());
 }
 
-// Copies that are whole count right, others perhaps; what this node holds needs no asking.
+// Fully bootstrapped replicas come first, because the key counts of the others may be incomplete.
 std::vector<NodeId> Node::owners_in_reach(uint16_t partition) {
   const LiveMembers members = live_members();
   const std::span<const NodeId> owners = document_->serving_owners(partition);
@@ -209,7 +211,7 @@ void Node::count_failed(Asker asker, std::string_view error) {
   });
 }
 
-// `done` runs on this thread, in a later turn.
+// Counts the local live keys in `partitions`, then calls `done` asynchronously on this thread.
 void Node::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                           const std::function<void(uint64_t)>& done) {
   struct Sum {
@@ -268,7 +270,7 @@ void Node::name_actors(Asker asker, std::vector<ActorId> actors) {
                   [this, id](const std::vector<ActorId>& own) { add_actors(id, self_, own); });
 }
 
-// `done` runs on this thread, in a later turn.
+// Finds the actors that belong to local replicas, then calls `done` asynchronously on this thread.
 void Node::find_own_actors(const std::vector<ActorId>& actors,
                            const std::function<void(const std::vector<ActorId>&)>& done) {
   struct Found {
@@ -311,7 +313,7 @@ void Node::add_actors(uint64_t id, NodeId node, const std::vector<ActorId>& own)
   stop_idle_timer();
 }
 
-// A node that doesn't answer leaves its actors nameless.
+// Completes timed-out actor queries. The actors of nodes that did not answer get empty names.
 void Node::end_late_actor_questions(uint64_t now_us) {
   std::vector<uint64_t> late;
   for (auto& [id, question] : actor_questions_) {
@@ -380,7 +382,7 @@ void Node::tell_info(Asker asker, std::vector<std::string> sections) {
   });
 }
 
-// `done` runs on this thread, in a later turn.
+// Adds up the metrics of all workers, then calls `done` asynchronously on this thread.
 void Node::sum_worker_figures(const std::function<void(const WorkerFigures&)>& done) {
   struct Sum {
     size_t missing;

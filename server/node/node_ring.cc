@@ -1,4 +1,4 @@
-// What operators ask of the ring through RING: figures of all workers, changes, draining.
+// The node's part of the RING commands: statistics, repairs, membership changes and draining.
 #include <utility>
 
 #include "protocol/peer/frame.h"
@@ -7,7 +7,8 @@
 namespace kindred {
 
 namespace {
-constexpr uint64_t kYieldingUs = 4 * Membership::kBeatUs;  // good for so long after it was said
+// A drain announcement stays valid for this long.
+constexpr uint64_t kYieldingUs = 4 * Membership::kBeatUs;
 }
 
 void Node::tell_ring_figures(Asker asker) {
@@ -30,7 +31,8 @@ FiguresAnswer Node::to_asker(Asker asker) {
   };
 }
 
-// Asks each worker, on its thread; it may answer later. `done` runs on this one.
+// Runs `ask` on each worker's thread and passes the sum of the answers to `done` on this thread.
+// Workers may answer asynchronously.
 void Node::sum_ring_figures(const std::function<void(Worker&, const FiguresAnswer&)>& ask,
                             const FiguresAnswer& done) {
   struct Sum {
@@ -88,7 +90,8 @@ void Node::ask_ring_change(Asker asker, const RingRequest& request) {
   change_ring(change, done);
 }
 
-// Others hear of it at once, so that cluster clients are shown other nodes before this one goes.
+// Notify the peers immediately, so that cluster clients are directed elsewhere before this node
+// stops.
 void Node::drain_node(Asker asker) {
   is_drained_ = true;
   post_to_all([](Worker& worker) {
@@ -98,14 +101,14 @@ void Node::drain_node(Asker asker) {
   });
   tell_yielding();
   refresh_view();
-  log_.notice("Drained: other nodes coordinate from now on");
+  log_.notice("Drained: other nodes will coordinate requests from now on");
   answer_status(asker, "");
 }
 
 void Node::clear_gossip(Asker asker) {
   membership_->clear_gossip();
   after_membership_step();
-  log_.notice("Gossip is cleared: what was said about the members is forgotten");
+  log_.notice("Cleared the gossip state of all members");
   answer_status(asker, "");
 }
 
@@ -114,7 +117,8 @@ void Node::hear_yielding(NodeId member) {
   refresh_view();
 }
 
-// Told again and again, so that it ends with the process that said it.
+// Announces that this node is drained. The announcement expires unless it is repeated, so a restart
+// clears it.
 void Node::tell_yielding() {
   const uint64_t now_us = Loop::mono_us();
   if (!is_drained_ || now_us < yielding_told_us_ + kYieldingUs / 4) {

@@ -1,4 +1,4 @@
-// SAVE and BGSAVE: one checkpoint of this node's data is kept, the last.
+// SAVE and BGSAVE. Only the latest checkpoint of this node's data is kept.
 #include <cstdio>
 #include <ctime>
 #include <filesystem>
@@ -10,7 +10,8 @@ namespace kindred {
 
 namespace {
 
-/// "2026-11-23T03-10-22.042Z": names sort by age.
+/// Formats a time as a directory name that sorts chronologically, such as
+/// "2026-11-23T03-10-22.042Z".
 std::string name_of_moment(uint64_t now_ms) {
   const auto seconds = static_cast<std::time_t>(now_ms / 1000);
   std::tm utc{};
@@ -61,11 +62,11 @@ void Node::save_done(const std::string& target, const std::string& error) {
   }
   ++saves_.count;
   note_saved();
-  // On the thread that makes the next one: they don't meet.
+  // Remove old checkpoints on the backup thread, so that this cannot race with the next save.
   backup_thread_->post([this, target] {
     const std::string wrong = remove_other_backups(target);
     if (!wrong.empty()) {
-      workers_.front()->post_errand([this, wrong] { log_.warning("Saves: " + wrong); });
+      workers_.front()->post_errand([this, wrong] { log_.warning("Could not remove old checkpoints: " + wrong); });
     }
   });
 }

@@ -1,5 +1,5 @@
-// Scripts that SCRIPT LOAD brought to any node: all keep them, also over restarts, until any is
-// told SCRIPT FLUSH. See ScriptStore.
+// Replicates the scripts loaded with SCRIPT LOAD to all nodes, and persists them until SCRIPT FLUSH
+// runs on any node. See ScriptStore.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -15,25 +15,26 @@ namespace kindred {
 
 namespace {
 
-/// A large script is taken to travel at least so fast. It is not sent again meanwhile.
+/// The assumed minimum transfer rate. A large script is not resent while it may still be in
+/// transit.
 constexpr uint64_t kScriptBytesPerUs = 2;
 
 }  // namespace
 
-/// What is missing comes from the other nodes.
+/// Loads the scripts from disk. Missing ones are fetched from other nodes later.
 void Node::load_scripts() {
   std::string error;
   const std::optional<std::string> file = directory_->read(kScriptsFile, &error);
   if (!error.empty()) {
-    log_.warning("Scripts are not loaded: " + error);
+    log_.warning("Could not load the saved scripts: " + error);
   }
   const auto tell = [this](const std::string& flaw) {
     log_.warning("'" + directory_->path_of(kScriptsFile) + "' " + flaw +
-                 ": what SCRIPT LOAD brought comes from other nodes; where there are none, load "
-                 "the scripts again, which writes the file anew, or put back that of a backup");
+                 ": scripts will be fetched from other nodes; if there are none, load the scripts "
+                 "again or restore the file from a backup");
   };
   if (file && file->empty()) {
-    tell("is empty");  // no node writes it so
+    tell("is empty");  // A valid scripts file is never empty.
   }
   if (!file) {
     return;
@@ -48,20 +49,20 @@ void Node::load_scripts() {
   }
 }
 
-/// Any thread.
+/// Returns the contents for the scripts file. May be called from any thread.
 std::string Node::scripts_file() const {
   return encode_scripts_file(scripts_->kept());
 }
 
 void Node::save_scripts() {
   if (!background_ || is_scripts_save_due_.exchange(true)) {
-    return;  // the node stops, or a save that has not begun takes this along
+    return;  // The node is stopping, or a queued save will include this change.
   }
   background_->post([this] {
     is_scripts_save_due_ = false;
     const std::string error = directory_->write(kScriptsFile, scripts_file());
     if (!error.empty()) {
-      log_.warning("Scripts are not saved: " + error);
+      log_.warning("Could not save the loaded scripts: " + error);
     }
   });
 }
@@ -69,7 +70,7 @@ void Node::save_scripts() {
 void Node::keep_script(const Script& script) {
   const uint64_t stamp_ms = scripts_->stamp_of(script.sha);
   if (stamp_ms == 0) {
-    return;  // flushed meanwhile
+    return;  // The script has been flushed in the meantime.
   }
   save_scripts();
   for (const MemberStatus& status : shared_.member_statuses()) {
@@ -100,7 +101,7 @@ void Node::tell_script(NodeId peer, const Address& to, const Script& script, uin
   links_->send(to, control_frame(origin(), ScriptTold{stamp_ms, script.body}));
 }
 
-/// Those that it lacks, and has room for.
+/// Sends the scripts that the peer lacks and has space for.
 void Node::tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known) {
   const std::unordered_set<std::string_view> shas(known.shas.begin(), known.shas.end());
   const auto travel = scripts_travel_until_us_.find(peer);
@@ -123,7 +124,7 @@ void Node::compare_scripts(NodeId peer) {
   }
 }
 
-/// Of a member that was taken for down.
+/// Resynchronizes scripts with a member that has come back up.
 void Node::tell_missed_scripts(NodeId peer) {
   scripts_travel_until_us_.erase(peer);
   compare_scripts(peer);
@@ -163,7 +164,7 @@ bool Node::answer_scripts(const LinkHello& from, const ControlMessage& message) 
   } else if (const auto* known = std::get_if<ScriptsKnown>(&message)) {
     hear_script_flush(known->flushed_ms);
     if (known->flushed_ms < scripts_->flushed_ms()) {
-      compare_scripts(from.node);  // it asks again once it has flushed
+      compare_scripts(from.node);  // The peer will apply the missed flush and ask again.
     } else {
       tell_scripts(from.node, from.peer_address, *known);
     }

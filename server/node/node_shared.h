@@ -21,24 +21,25 @@
 
 namespace kindred {
 
-/// The cluster as a worker goes by it; replaced as a whole.
+/// A worker's immutable snapshot of the cluster.
 struct ClusterView {
   std::shared_ptr<const ClusterDocument> document;
   NodeId self = 0;
-  /// For each partition the first live holder, 0 where none is.
+  /// The first live replica of each partition, or 0 if all its replicas are down.
   std::vector<NodeId> first_live_holders;
   bool ready = false;
 };
 
-/// What the workers of a node have in common and any thread may touch.
+/// The thread-safe state shared by all workers of a node.
 struct NodeShared {
-  // A ClockSetting. Who reads one old half and one new gets the time by one of the two.
+  // The two fields of a ClockSetting. They need no lock, because mixing an old and a new field
+  // yields the time of either the old or the new setting.
   std::atomic<int64_t> clock_offset_ms{0};
   std::atomic<int64_t> clock_base_ms{0};
-  std::atomic<uint32_t> clock_error_ms{0};  // as measured
+  std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
-  std::atomic<uint64_t> last_save_s{0};  // see NodeService::last_save_s()
+  std::atomic<uint64_t> last_save_s{0};  // See NodeService::last_save_s().
   Transfers transfers;
   LargePace large_pace;
 
@@ -56,17 +57,17 @@ struct NodeShared {
   std::vector<MemberStatus> statuses_;
 };
 
-/// A question of a worker's session to the whole node; the answer goes to that worker.
+/// Identifies the worker and client request to which a node-level reply must be sent.
 struct Asker {
   uint8_t worker = 0;
   ClientToken token = 0;
 };
 
-/// Takes a worker's part of an answer; on any thread, once.
+/// Receives one worker's part of a RING reply. Call it exactly once, from any thread.
 using FiguresAnswer = std::function<void(RingFigures&&)>;
 
-/// What only the node as a whole can do. On worker 0's thread; answers through the worker of the
-/// asker, perhaps much later.
+/// The node-level operations available to workers. Call them on worker 0's thread unless noted
+/// otherwise. Replies are posted asynchronously to the requester's worker.
 class NodeControl {
  public:
   virtual ~NodeControl() = default;
@@ -94,25 +95,27 @@ class NodeControl {
   virtual void tell_script_flush() = 0;
   virtual void tell_libraries(Asker asker, const LibraryNews& news) = 0;
   virtual void stop() = 0;
-  /// A worker's copies became whole, or stopped being so.
+  /// Reports that a worker has started or finished bootstrapping its replicas.
   virtual void copies_changed() = 0;
-  /// How far a worker's copies have come, whenever that changes.
+  /// Reports a change in the progress of a worker's partition transfers.
   virtual void copies_came(uint8_t worker, MemberProgress progress) = 0;
-  /// A worker's shard met a member that goes by a later cluster document.
+  /// Reports that the member `holder` has a newer cluster configuration than this node.
   virtual void want_document(NodeId holder) = 0;
-  /// A worker's engine refuses writes, for another reason than before, or takes them again.
+  /// Reports that a worker's engine has started rejecting writes, fails for a new reason, or has
+  /// recovered.
   virtual void storage_changed(uint8_t worker, StorageTrouble trouble, const std::string& text) = 0;
-  /// Saved trees of a worker's copies did not tell what is stored, and do now.
+  /// Reports the number of replicas whose saved Merkle trees were stale and have been rebuilt.
   virtual void copies_mended(uint64_t copies) = 0;
-  /// A worker's engine found bytes of its own damaged.
+  /// Reports that a worker's engine has detected corruption in its files.
   virtual void engine_damaged(const std::string& text) = 0;
 
-  /// A worker's frame for a peer.
+  /// Sends a worker's frame to a peer.
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
   virtual void send_large(NodeId to, LargeFrame frame) = 0;
-  /// A worker's shard is still at a large request of that peer.
+  /// Notifies the peer `waits` that its large request `id` is still in progress.
   virtual void tell_still_at_it(NodeId waits, MessageId id) = 0;
-  /// A large record of the key is being read, computed, written or sent. Any thread.
+  /// Reports progress in reading, computing, writing or sending a key's large record. May be called
+  /// from any thread.
   virtual void key_moves(uint64_t key_hash) = 0;
 };
 

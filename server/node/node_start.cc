@@ -1,5 +1,5 @@
-// What a node does before it listens: it reads its directory, opens its engine, and notes what the
-// next start must know of this run.
+// Startup work that precedes listening: reading the data directory, opening the storage engine and
+// writing the boot record.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -24,31 +24,31 @@ namespace kindred {
 
 namespace {
 
-/// Of keys and records as this program stores them in an engine.
+/// The version of the key and record layout that this server stores in engines.
 constexpr uint32_t kHostLayout = 1;
 
-/// What to do with the files that a salvage has put aside.
+/// Returns advice for the operator about the damaged files that a salvage has quarantined.
 std::string advice_on_damaged_files(const ClusterDocument* document) {
   const bool all_have_copies = document != nullptr && document->ring.copies() > 1 &&
                                std::ranges::count(document->keyspaces, 1, &Keyspace::copies) == 0;
   return all_have_copies
-             ? "they may be deleted once this node's copies are filled from the other members' "
-               "(filling_copies of INFO is 0)"
-             : "keep them, as they are the only copy of keys that no other node holds; what could "
-               "not be read of those is missing until a backup is restored (see \"Damaged\" in "
-               "docs/disks.md)";
+             ? "they may be deleted once this node's replicas are bootstrapped from the other "
+               "members (filling_copies in INFO is 0)"
+             : "keep them, as they are the only copy of keys that no other node holds; unreadable "
+               "keys stay missing until a backup is restored (see \"Damaged\" in docs/disks.md)";
 }
 
 std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
   Value value = Value::traced(bytes);
-  // The engine counts the value alone, so it is to keep little else alive.
+  // The engine accounts only for the value's size, so do not let it pin a much larger block.
   const bool is_kept = value.is_owned() && value.block_bytes() <= bytes.size() + bytes.size() / 8;
   return is_kept ? std::make_shared<const Value>(std::move(value)) : nullptr;
 }
 
 }  // namespace
 
-// On a storage thread, which gives way to the workers here.
+// Runs on a storage thread between the chunks of a large value. It reports progress and yields the
+// CPU to the workers.
 void Node::between_pieces(const plugins::Progress& progress) {
   key_moves(hash_in_stored_key(progress.key));
   if (progress.value_bytes >= LargePace::kValueBytesMin) {
@@ -88,7 +88,7 @@ std::string Node::open_engines() {
   situation.machine_boot_id = machine_boot_id();
   situation.engine = config_->storage_engine;
 
-  // Before an engine makes its directory.
+  // Check for existing data before opening an engine, which creates its directory.
   const plugins::EngineFactory* factory = registry_.find(config_->storage_engine);
   const bool per_worker = factory != nullptr && factory->capabilities.thread_bound;
   situation.engine_had_data = true;
@@ -119,8 +119,9 @@ std::string Node::open_engines() {
   return error.empty() ? "" : go_on_without_notes(error);
 }
 
-// In this order: the boot file forgets why copies have to be filled, and a save is believed only
-// after a clean stop.
+// Records the start of this run. The boot file must be written last, because overwriting it erases
+// how the previous run ended, which decides whether replicas need bootstrapping and whether the
+// saved Merkle trees are valid.
 std::string Node::note_run(const BootSituation& situation) {
   std::string error = note_filling(inherited_.copies_filling || copies_need_filling(situation));
   if (error.empty()) {
@@ -131,24 +132,25 @@ std::string Node::note_run(const BootSituation& situation) {
              : error;
 }
 
-// The disk takes no writes. What it holds can be served all the same, as long as nothing is written
-// before those notes are.
+// Continues startup although the disk is not writable. Reads can be served, but writes are blocked
+// until the start of this run has been recorded on disk.
 std::string Node::go_on_without_notes(const std::string& error) {
   if (loaded_record_.document == nullptr || engine_capabilities_.thread_bound) {
-    return error;  // nothing to serve, or kept by another server, which has its own disk
+    return error;  // There is no data to serve, or the data lives on an external server.
   }
   save_.reset();
   if (!engine_capabilities_.persistent) {
-    // Its copies are filled in any case. Where another engine finds its data again, later, that
-    // goes for those, too: the lack of this file says so.
+    // An in-memory engine is always bootstrapped. Remove the boot file, so that a later start with
+    // a persistent engine bootstraps too instead of trusting its old data.
     std::string unread;
     return directory_->remove(kBootFile) || !directory_->read(kBootFile, &unread) ? "" : error;
   }
   if (loaded_record_.copies_filling) {
-    boot_durability_ = DurabilityDirective::kNone;  // so that the next start fills them, too
+    // Make the next startup bootstrap the replicas too.
+    boot_durability_ = DurabilityDirective::kNone;
   }
   has_written_ = false;
-  log_.warning(error + "; serving reads, and writes once the disk takes them");
+  log_.warning(error + "; serving reads only until the disk is writable again");
   held_writes_.emplace([this, boot = encode_boot_record(boot_record(boot_durability_))] {
     plugins::Engine& engine = *engines_.front();
     const bool can_sync = engine_capabilities_.can_sync;
@@ -171,7 +173,8 @@ BootRecord Node::boot_record(DurabilityDirective durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
-// Damaged files are put aside, and what can still be read of them goes into new ones.
+// Opens one engine. If its files are damaged, quarantines them and copies the readable records into
+// new files.
 std::string Node::open_engine(unsigned index, const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
   std::string error = finish_salvage(options.dir);
@@ -183,9 +186,10 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
       inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption;
   if (error.empty() && is_damaged) {
     log_.warning("Damaged files of the storage engine '" + name +
-                 "': " + (inherited_.salvages ? "found while it ran" : opened.status.text()) +
-                 "; keeping what can be read");
-    // Before the damaged files are out of the way: also a log that was cut short loses writes.
+                 "': " + (inherited_.salvages ? "detected at runtime" : opened.status.text()) +
+                 "; salvaging the readable records");
+    // Record the need to bootstrap before the damaged files are moved, because even a truncated log
+    // can mean lost writes.
     error = note_filling(true);
     const Salvage salvage =
         error.empty() ? salvage_engine(registry_, name, options) : Salvage{error, "", 0, 0};
@@ -215,10 +219,10 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
   return "";
 }
 
-// Stored before the boot file forgets why: a start that ends before the copies are filled must not
-// make the next one take them for whole.
+// Records in the node file that the replicas need bootstrapping. This must precede rewriting the
+// boot file, or a restart during the bootstrap would treat the replicas as complete.
 std::string Node::note_filling(bool is_needed) {
-  // A lone copy has nobody to be filled from: what is there is all there is.
+  // With only one replica, there is no other node to bootstrap from.
   const bool has_other_copies =
       loaded_record_.document != nullptr && loaded_record_.document->ring.copies() > 1;
   if (!has_other_copies || loaded_record_.copies_filling || !is_needed) {
@@ -230,7 +234,8 @@ std::string Node::note_filling(bool is_needed) {
   return directory_->write(kNodeRecordFile, bytes);
 }
 
-// What a node holds of a cluster that it left must never come up in another one.
+// Erases the data of a cluster that this node has left, so that it cannot leak into another
+// cluster.
 std::string Node::drop_void_data() {
   if (!loaded_record_.data_is_void) {
     return "";

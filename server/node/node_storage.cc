@@ -1,4 +1,4 @@
-// What the node as a whole makes of an engine in trouble.
+// Node-level handling of storage errors, and of the Merkle trees that are saved across restarts.
 #include <algorithm>
 
 #include "server/node/boot.h"
@@ -18,14 +18,14 @@ void Node::storage_changed(uint8_t worker, StorageTrouble trouble, const std::st
   troubles_[worker] = trouble;
   if (trouble != StorageTrouble::kNone) {
     if (was_sound || trouble_text_ != text) {
-      log_.warning("The storage engine takes no writes: " + text);
+      log_.warning("The storage engine is rejecting writes: " + text);
     }
     trouble_text_ = text;
     reopen_where_it_may_forget();
     return;
   }
   if (takes_writes()) {
-    log_.notice("The storage engine takes writes again");
+    log_.notice("The storage engine accepts writes again");
     trouble_text_.clear();
     has_written_ = true;
   }
@@ -42,8 +42,8 @@ void Node::reopen_where_it_may_forget() {
   }
 }
 
-// What was acknowledged without a sync may be gone when the engine is opened anew: so the node
-// itself starts anew, and its copies are filled.
+// Restarts the node once the disk is writable again. Reopening the engine may lose unsynced writes
+// that were acknowledged, so the replicas are then bootstrapped again.
 void Node::reopen_when_writable() {
   if (stopping_ || !directory_->write(kProbeFile, std::string(1 << 16, '\0')).empty()) {
     return;
@@ -52,7 +52,7 @@ void Node::reopen_when_writable() {
   static_cast<void>(directory_->remove(kProbeFile));
   NextRun next;
   next.copies_filling = true;
-  run_again(next, "The device takes writes again, and what was not synced may be lost");
+  run_again(next, "The disk accepts writes again, but unsynced writes may have been lost");
 }
 
 void Node::engine_damaged(const std::string& text) {
@@ -66,12 +66,13 @@ void Node::run_again(const NextRun& next, const std::string& why) {
   if (next_run_ || stopping_ || exit_code_ != 0) {
     return;
   }
-  log_.warning(why + "; starting again");
+  log_.warning(why + "; restarting the node");
   next_run_ = next;
   stop();
 }
 
-// The mark goes in any case: what is written from here on is not in what was saved.
+// Decides whether the Merkle trees saved at shutdown can be used. Their validity marker is always
+// removed, because new writes will make them stale.
 std::string Node::take_saved_copies(const BootSituation& situation) {
   if (!can_save_copies(engine_capabilities_)) {
     return "";
@@ -86,7 +87,7 @@ std::string Node::take_saved_copies(const BootSituation& situation) {
   return "";
 }
 
-// Behind the last write of all workers, which have stopped.
+// Saves the Merkle trees and key counts. All workers must have stopped writing.
 void Node::save_copies() {
   const bool is_last_word = exit_code_ == 0 && !next_run_ && installs_missing_ == 0;
   if (document_ == nullptr || !is_last_word || are_writes_held() ||
@@ -98,7 +99,7 @@ void Node::save_copies() {
       *engines_.front(), mark,
       [this](uint16_t partition) { return workers_[worker_of(partition)]->saved_copy(partition); });
   if (!status.ok()) {
-    log_.warning("Can't save trees, so the next start reads all records: " + status.text());
+    log_.warning("Could not save the Merkle trees, so the next startup will scan all records: " + status.text());
   }
 }
 
@@ -107,16 +108,16 @@ void Node::drop_taken_copies() {
     return;
   }
   save_.reset();
-  log_.notice("Took over " + std::to_string(known_copies_) +
-              " copies' trees and counts as they were saved; they are checked in the background");
+  log_.notice("Restored the Merkle trees and key counts of " + std::to_string(known_copies_) +
+              " partitions; verifying them in the background");
   if (const plugins::Status status = drop_saved_copies(*engines_.front()); !status.ok()) {
-    log_.warning("Can't free the space of saved trees: " + status.text());
+    log_.warning("Could not delete the saved Merkle trees: " + status.text());
   }
 }
 
 void Node::copies_mended(uint64_t copies) {
-  log_.warning("The saved trees of " + std::to_string(copies) +
-               " copies did not tell what is stored; both trees and counts are right again");
+  log_.warning("Rebuilt stale Merkle trees and key counts for " + std::to_string(copies) +
+               " partitions");
 }
 
 }  // namespace kindred

@@ -1,4 +1,4 @@
-// Certificates: loaded at start, by CONFIG SET and at SIGHUP.
+// Loads TLS certificates at startup, on CONFIG SET and on SIGHUP.
 #include "server/node/node.h"
 
 namespace kindred {
@@ -19,8 +19,8 @@ TlsFiles::OtherSide other_side(TlsClients clients) {
 
 }  // namespace
 
-/// Connections from now on go by it; those that are there keep what they began with. Returns what
-/// is wrong, and then nothing has changed.
+/// Loads the TLS files for new connections. Existing connections are unaffected. On failure,
+/// returns an error and changes nothing.
 std::string Node::load_tls(const Config& config) {
   if (!config.uses_tls()) {
     return "";
@@ -56,9 +56,9 @@ std::string Node::load_tls(const Config& config) {
 void Node::reload_tls() {
   const std::string error = load_tls(*config_);
   if (!error.empty()) {
-    log_.warning("The certificates stay as they were: " + error);
+    log_.warning("Could not reload the TLS certificates; keeping the previous ones: " + error);
   } else if (config_->uses_tls()) {
-    log_.notice("Certificates and keys are read again");
+    log_.notice("Reloaded the TLS certificates and keys");
   }
 }
 

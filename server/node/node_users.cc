@@ -1,5 +1,5 @@
-// The node's users: from its configuration and the ACL file, and before these what the cluster's
-// document says, which ACL changes.
+// Manages ACL users. They come from the local directives and ACL file, and are overridden by the
+// users that ACL commands store in the cluster configuration.
 #include <cerrno>
 #include <cstring>
 #include <fstream>
@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 constexpr std::string_view kTooManyUsers =
-    "ERR the cluster keeps 4096 users, of 255 bytes of name and 65536 of rules each";
+    "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
+    "bytes of rules per user";
 }
 
 std::string Node::make_users() {
@@ -48,7 +49,8 @@ std::shared_ptr<const Users> Node::effective_users(const ClusterDocument* docume
   return std::make_shared<const Users>(std::move(users));
 }
 
-// Who logged in keeps its connection under new rules; after ACL LOAD it has to log in again.
+// Applies the current users. Authenticated clients continue under the new rules, except that ACL
+// LOAD disconnects the clients of changed users.
 void Node::take_users() {
   set_users(effective_users(document_.get()), acl_loads_ > 0, [] {});
 }
@@ -57,11 +59,11 @@ std::string Node::load_acl_file(Users* users) {
   const std::string& path = config_->aclfile;
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
-  // Taken as it is, a file that lost its text would let everybody in.
+  // Reject an empty file. If it was truncated by accident, loading it would disable authentication.
   if (stream && stream.peek() == std::ifstream::traits_type::eof() && !stream.bad()) {
     return "Error loading ACLs, '" + path +
-           "' is empty: put its users back; where everybody may do everything, write 'user default "
-           "on nopass ~* &* +@all' into it";
+           "' is empty: restore its users or, to allow unrestricted access, write 'user "
+           "default on nopass ~* &* +@all' into it";
   }
   if (!stream || !(text << stream.rdbuf())) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
@@ -69,7 +71,8 @@ std::string Node::load_acl_file(Users* users) {
   return load_users(text.str(), path, users);
 }
 
-// `done` runs once every worker goes by them, so that who hears of a change finds it everywhere.
+// Calls `done` once every worker uses the new users, so that an acknowledged change applies to all
+// connections.
 void Node::set_users(std::shared_ptr<const Users> users, bool end_changed,
                      const std::function<void()>& done) {
   users_ = std::move(users);
@@ -109,7 +112,7 @@ void Node::change_users(Asker asker, const UserChange& change) {
       });
 }
 
-// ACL LOAD: the file's users become the cluster's, and those that it does not name are gone.
+// Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
 void Node::load_users_for_all(Asker asker) {
   auto loaded = std::make_shared<Users>();
   const std::string error = load_acl_file(loaded.get());
@@ -143,7 +146,7 @@ void Node::save_acl_file(const std::function<void(const std::string& error, uint
         answer("", 0);
         return;
       }
-      log_.warning("Saving the ACL file: " + error);
+      log_.warning("Could not save the ACL file: " + error);
       answer(
           "ERR There was an error trying to save the ACLs. Please check the server logs for "
           "more information",

@@ -18,8 +18,7 @@
 
 namespace kindred {
 
-/// A link that this node dials. Speaks, and hears nothing but the end and, where there is a secret,
-/// the other side's proof.
+/// A link opened by this node. It only sends frames, except during the cluster-secret handshake.
 class PeerLinks::Outgoing final : public TcpHandler {
  public:
   Outgoing(PeerLinks& owner, Address address)
@@ -55,13 +54,13 @@ class PeerLinks::Outgoing final : public TcpHandler {
   void drop_large() {
     if (!large_.empty()) {
       large_.clear();
-      fail();  // the other side may have a part of one
+      fail();  // Reset the link, because the peer may have received part of a dropped frame.
     }
   }
 
   void skip_to(const PartsMark& mark) { large_.skip_to(mark); }
 
-  /// The other side is there: no use in waiting.
+  /// Reconnects without waiting for the backoff, because the peer is known to be up.
   void hurry() {
     if (connection_ == nullptr) {
       pause_ms_ = kFirstPauseMs;
@@ -89,7 +88,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
 
   void received(size_t bytes) override {
     if (!reader_) {
-      fail_unproven("it asks for a cluster-secret, and none is set here");
+      fail_unproven("the peer requires a cluster-secret, but this node has none");
       return;
     }
     reader_->commit(bytes);
@@ -97,7 +96,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     FrameStatus status = FrameStatus::kFrame;
     while ((status = reader_->next(&frame)) == FrameStatus::kFrame) {
       if (!take_epoch(frame)) {
-        fail_unproven("it knows another cluster-secret, or none");
+        fail_unproven("the peer has a different cluster-secret, or none");
         return;
       }
     }
@@ -134,7 +133,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     if (reason.starts_with("TLS")) {
       fail_unproven(reason);
     } else if (reader_ && !up_) {
-      fail_unproven("it ended the link at the proof of the cluster-secret");
+      fail_unproven("the peer disconnected during authentication; check that the cluster-secret matches");
     } else {
       fail();
     }
@@ -147,10 +146,11 @@ class PeerLinks::Outgoing final : public TcpHandler {
   static constexpr uint64_t kHandshakeMsMax = 3000;
   static constexpr uint64_t kRenewMsMax = 250;
   static constexpr uint64_t kRenewAgainUs = 1'000'000;
-  static constexpr int kPartsATurn = 4;  // then others of this loop have their turn
+  /// The number of parts sent before yielding to other work on the event loop.
+  static constexpr int kPartsATurn = 4;
 
-  /// What keeps the cluster together is small, seldom, and goes also where there is no room for
-  /// data.
+  /// Returns true for small membership and control frames. They are rare and essential, so they are
+  /// sent even if the queue is full.
   static bool is_vital(std::string_view frame) {
     constexpr size_t kVitalBytesMax = 64 * 1024;
     FrameHeader header;
@@ -159,8 +159,8 @@ class PeerLinks::Outgoing final : public TcpHandler {
            header.kind != FrameKind::kData && header.kind != FrameKind::kPublication;
   }
 
-  /// Counts a frame that is to be sent; false where it has to be dropped. `waiting`: bytes before
-  /// it in its queue.
+  /// Decides whether a frame can be queued and updates the metrics. Returns false if it must be
+  /// dropped. `waiting` is the number of bytes already in its queue.
   bool takes(size_t bytes, size_t waiting, size_t waiting_max, bool is_dropped_last) {
     used_us_ = Loop::mono_us();
     if (connection_ == nullptr) {
@@ -195,7 +195,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
   }
 
-  /// Of the handshake. False where the other side is not who it should be.
+  /// Processes one handshake frame. Returns false if the peer fails authentication.
   bool take_epoch(const Frame& frame) {
     if (up_) {
       return false;
@@ -219,7 +219,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     return connection_->send(reply) == reply.size();
   }
 
-  /// The link is there: says who this is, and then what has gathered.
+  /// Marks the link as up, then sends the hello frame followed by the queued frames.
   void begin() {
     up_ = true;
     pause_ms_ = kFirstPauseMs;
@@ -239,8 +239,9 @@ class PeerLinks::Outgoing final : public TcpHandler {
     drained();
   }
 
-  /// Frames go in their order, so very large ones give way only while no smaller one waits.
-  /// Log entries never do, because their partition's other requests wait for them.
+  /// Queues the next part of a large frame. Large frames are sent in order, so very large ones are
+  /// throttled only if no smaller one is waiting. Log entries are never throttled, because they
+  /// hold up their partition's other requests.
   void append_part() {
     bool may_pause = true;
     for (const LargeFrame& frame : large_.frames()) {
@@ -266,7 +267,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
   }
 
-  /// A frame, and its tag where there is a secret.
+  /// Queues a frame, followed by its authentication tag if a cluster secret is set.
   void append(std::string_view frame) {
     queue_.append(frame);
     if (mac_) {
@@ -277,7 +278,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
 
   void lose_patience() {
     if (handshake_) {
-      fail_unproven("it does not prove the cluster-secret");
+      fail_unproven("the peer did not complete the cluster-secret handshake in time");
     } else {
       fail();
     }
@@ -289,8 +290,9 @@ class PeerLinks::Outgoing final : public TcpHandler {
     fail();
   }
 
-  /// A link that was up is dialled again at once, and only if that fails has it gone down: one that
-  /// was closed for a damaged frame says nothing of the other node.
+  /// Handles a connection failure. An established link is reconnected immediately, and is reported
+  /// as down only if that fails. It may have been closed for a corrupt frame while the peer is
+  /// healthy.
   void fail() {
     const uint64_t now_us = Loop::mono_us();
     const bool is_renewed = up_ && now_us > renewed_us_ + kRenewAgainUs;
@@ -331,24 +333,24 @@ class PeerLinks::Outgoing final : public TcpHandler {
   PeerLinks& owner_;
   const Address address_;
   Timer redial_;
-  Timer go_on_;  // with parts, once others had their turn
+  Timer go_on_;  // Resumes sending a large frame after a pause.
   std::unique_ptr<Connection> connection_;
   bool up_ = false;
-  bool is_renewed_ = false;  // nobody was told yet that it had ended
-  uint64_t renewed_us_ = 0;  // when that was last so
+  bool is_renewed_ = false;  // True while reconnecting without having reported the link as down.
+  uint64_t renewed_us_ = 0;  // The time of the last immediate reconnect.
   uint64_t pause_ms_ = kFirstPauseMs;
   uint64_t used_us_ = Loop::mono_us();
   std::string queue_;
   size_t queue_sent_ = 0;
-  PartQueue large_;        // go on once the queue is empty
-  bool is_paced_ = false;  // the last part was followed by a pause
-  uint64_t moved_us_ = 0;  // when bytes last left, or there were none
+  PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
+  bool is_paced_ = false;  // True if a pause followed the last part.
+  uint64_t moved_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
   char unexpected_[16];
-  // Where there is a secret, from connected() on:
-  Timer patience_;  // until the other side has proven itself, or a renewed link is there
+  // The members below hold the state of the cluster-secret handshake.
+  Timer patience_;  // Limits the duration of the handshake or of an immediate reconnect.
   std::optional<LinkHandshake> handshake_;
   std::optional<FrameReader> reader_;
-  std::optional<FrameMac> mac_;  // once it has
+  std::optional<FrameMac> mac_;  // Present once the peer has authenticated.
 };
 
 }  // namespace kindred

@@ -10,28 +10,29 @@
 
 namespace kindred {
 
-/// The large frames that wait for one peer. They leave in parts, each a frame of its own, one large
-/// frame after the other: so whoever sends can let others pass between any two parts. One thread.
+/// The queue of large frames for one peer. Each is split into parts that are frames themselves, so
+/// the sender can interleave small frames between them. Large frames are sent one after another.
+/// This class is not thread-safe.
 class PartQueue {
  public:
   void push(LargeFrame frame);
   bool empty() const { return frames_.empty(); }
-  /// Of all frames, not handed out yet.
+  /// Returns the number of queued bytes that next_part() has not yet produced.
   size_t waiting_bytes() const { return waiting_bytes_; }
 
-  /// The first frame's checksum is computed a piece at a time, before any of it leaves. False:
-  /// this call did a piece, and more are to do. Not where empty().
+  /// Advances the checksum of the first frame by one chunk. Returns true once the checksum is
+  /// complete and the frame can be sent. Requires !empty().
   [[nodiscard]] bool is_ready();
-  /// Replaces `part` by the frame that carries the next piece. Only where is_ready().
-  /// `bytes_max` does not hold for the first two, by which a receiver knows a frame again.
+  /// Stores the next part's frame in `*part`. Requires is_ready(). The first two parts ignore
+  /// `bytes_max`, because the receiver uses them to recognise a retransmitted frame.
   void next_part(std::string* part, size_t bytes_max = kPartBytes);
 
-  /// The other side has the first frame up to there: the next part says so, and the one after it
-  /// goes on from there. Does nothing where the mark is of another frame, or was passed.
+  /// Resumes the first frame at `mark`, because the peer already has the preceding bytes. The next
+  /// part announces the skip. Does nothing if the mark belongs to another frame or has been passed.
   void skip_to(const PartsMark& mark);
 
-  /// The parts handed out are lost: begins the first frame anew, but for one that this happens to
-  /// for the second time, which is dropped.
+  /// Restarts the first frame after a connection loss. A frame that is interrupted twice is
+  /// dropped.
   void begin_anew();
   void clear();
 
@@ -44,7 +45,8 @@ class PartQueue {
   std::unique_ptr<HashStream> front_hash_;
   size_t front_summed_to_ = 0;
   size_t front_sent_bytes_ = 0;
-  size_t front_kept_bytes_ = 0;  // by the other side
+  /// The number of bytes of the first frame that the peer already has.
+  size_t front_kept_bytes_ = 0;
   bool is_front_repeated_ = false;
   size_t waiting_bytes_ = 0;
 };

@@ -81,7 +81,8 @@ void PeerLinks::forget_unused() {
   drop_strangers(now_us);
 }
 
-/// Those that have had time enough to say who they are, and the oldest where there are too many.
+/// Closes unidentified incoming links that have timed out, and the oldest ones if there are too
+/// many.
 void PeerLinks::drop_strangers(uint64_t now_us) {
   size_t strangers = 0;
   for (const auto& link : incoming_) {
@@ -106,7 +107,7 @@ void PeerLinks::watch_silence() {
 void PeerLinks::drop_silent() {
   bool is_needed = false;
   for (auto next = incoming_.begin(); next != incoming_.end();) {
-    Incoming& link = **next++;  // which it may be the end of
+    Incoming& link = **next++;  // Advance first, because the link may be removed below.
     is_needed = is_needed || link.has_half_a_frame();
     if (link.has_fallen_silent()) {
       link.close_silent();
@@ -117,7 +118,8 @@ void PeerLinks::drop_silent() {
   }
 }
 
-/// The same of the same host is told once in a while only: whoever tries must not fill the log.
+/// Logs a rejected link. Messages are rate-limited per host and reason, so that retries cannot
+/// flood the log.
 void PeerLinks::tell_rejection(const SocketAddress& from, std::string_view why) {
   const uint64_t now_us = Loop::mono_us();
   if (told_us_.size() >= kToldMax) {

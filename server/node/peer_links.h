@@ -19,77 +19,79 @@
 
 namespace kindred {
 
-/// Hears what comes over the links. Must not destroy the links.
+/// Receives frames and events from the peer links. Callbacks must not destroy the links.
 class PeerLinkEvents {
  public:
   virtual ~PeerLinkEvents() = default;
-  /// A link that this node dialled is there, or broke, or could not be made.
+  /// These two callbacks report that an outgoing link was established, or that it broke or failed
+  /// to connect.
   virtual void link_up(const Address& address) = 0;
   virtual void link_down(const Address& address) = 0;
-  /// Parts of a large frame pass, either way, or of one that stands before it. `id`: that of the
-  /// frame's message, see LargeFrame.
+  /// Reports progress in sending or receiving the large frame of message `id`, or a frame queued
+  /// ahead of it. See LargeFrame.
   virtual void frame_moves(MessageId /*id*/) {}
-  /// The same by LargeFrame::key_hash, of what is sent.
+  /// Reports progress on an outgoing large frame, identified by LargeFrame::key_hash.
   virtual void key_moves(uint64_t /*key_hash*/) {}
   /// See LargePace::pause_ms().
   virtual uint64_t large_pause_ms(size_t /*bytes*/) { return 0; }
-  /// A verified frame of any kind but kHello; its payload holds during the call. False: malformed,
-  /// the link is to be closed.
+  /// Delivers a verified frame other than kHello. The payload is valid only during the call. Return
+  /// false if it is malformed, which closes the link.
   [[nodiscard]] virtual bool frame_arrived(const LinkHello& from, const Frame& frame) = 0;
-  /// The same for one that came in parts. Who keeps it, or a part of it, keeps `assembled`.
+  /// Delivers a frame that was reassembled from parts. Keep a reference to `assembled` to use the
+  /// payload after the call.
   [[nodiscard]] virtual bool large_frame_arrived(
       const LinkHello& from, const Frame& frame,
       const boost::intrusive_ptr<ByteBlock>& /*assembled*/) {
     return frame_arrived(from, frame);
   }
-  /// Bytes that were no good; the link is being closed.
+  /// Reports that a link is being closed because of invalid input or failed authentication.
   virtual void frame_rejected(const std::string& from, std::string_view why) = 0;
 };
 
-/// The node's links to other nodes: one that it dials to each address, over which it says all that
-/// it has to say there, and those that others dial to it, over which it hears them. A link that
-/// breaks is dialled again, with growing pauses. Worker 0's thread.
+/// The node's connections to other nodes. Links are one-way: a node sends over the link that it
+/// opens to each peer, and receives over the links that peers open. Broken links reconnect with
+/// exponential backoff. This class runs on worker 0's thread.
 class PeerLinks {
  public:
-  /// Bytes that a slow peer may leave unread before more is dropped: that much and one frame.
-  /// Frames above kPartBytes go in parts, and others pass between: a probe never waits for a value
-  /// of many megabytes. So frames may overtake large ones, which have a queue and a bound of their
-  /// own.
+  /// The queue limits for a slow peer, beyond which frames are dropped. Frames above kPartBytes
+  /// have their own queue and limit, and are sent in parts. Small frames can overtake them, so a
+  /// liveness probe never waits behind a large value.
   static constexpr size_t kQueuedBytesMax = size_t{64} << 20;
   static constexpr size_t kLargeBytesMax = size_t{1} << 30;
-  /// A link on which nothing moves for so long, although there is something to send, is given up.
+  /// A link with a full queue is closed if it makes no progress for this long.
   static constexpr uint64_t kStuckUsMax = 5'000'000;
-  /// A link that says nothing for so long in the midst of a frame is closed, so that the other side
-  /// dials it anew: well before a member is taken for down.
+  /// An incoming link is closed if it stalls for this long in the middle of a frame. The peer then
+  /// reconnects well before it would be considered down.
   static constexpr uint64_t kSilentMsMax = 800;
 
-  /// Dials from `local_host`. `events` outlives the links.
+  /// Outgoing connections originate from `local_host`. `events` must outlive this object.
   PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
             uint64_t stuck_us_max = kStuckUsMax);
   ~PeerLinks();
   PeerLinks(const PeerLinks&) = delete;
   PeerLinks& operator=(const PeerLinks&) = delete;
 
-  /// Every link, from now on, begins with both sides' proof that they know `secret`, and each frame
-  /// carries a tag. Before the first link; empty: none does.
+  /// Requires both ends of each link to prove that they know `secret`, and authenticates every
+  /// frame. Call this before any link is opened. An empty secret disables authentication.
   void set_secret(std::string secret) { secret_ = std::move(secret); }
-  /// New links have TLS, with certificates on both sides; null: none.
+  /// Enables mutual TLS for new links, or disables it if `tls` is null.
   void set_tls(std::shared_ptr<const TlsContext> tls) { tls_ = std::move(tls); }
-  /// Said first on every link; a change is said on those that are up.
+  /// Sets the hello message that starts every link, and sends it on the established links.
   void set_hello(const LinkHello& hello);
-  /// Data frames of this cluster alone are taken from now on.
+  /// Rejects data frames from any other cluster from now on.
   void set_cluster(ClusterId cluster_id);
-  /// Sends a sealed frame, or loses it: the first one to an address dials it, one to a link that is
-  /// waiting to be dialled again is dropped.
+  /// Sends a sealed frame, connecting first if there is no link yet. Delivery is not guaranteed. In
+  /// particular, frames are dropped while a link is waiting to reconnect.
   void send(const Address& to, std::string_view frame);
-  /// The same without a copy. The frame is above kPartBytes.
+  /// Sends a frame larger than kPartBytes without copying it.
   void send_large(const Address& to, LargeFrame frame);
-  /// That node is taken for down: hints are kept in place of the large frames that wait for it.
+  /// Drops the large frames queued for a node that is considered down. Hints replace the dropped
+  /// writes.
   void drop_large(const Address& to);
-  /// Takes over a socket that another node dialled.
+  /// Takes ownership of a socket accepted on the peer port.
   void serve(int socket);
-  /// Lets go of links that nobody has used for a while, and of strangers that don't say who they
-  /// are. Now and then.
+  /// Closes idle outgoing links and incoming links that never identified themselves. Call this
+  /// periodically.
   void forget_unused();
 
   const PeerLinkMetrics& metrics() const { return metrics_; }
@@ -99,9 +101,10 @@ class PeerLinks {
   class Incoming;
   static constexpr uint64_t kSilenceCheckMs = 100;
   static constexpr size_t kStrangerReadBytes = 1024;
-  static constexpr size_t kRetainedBytes = 1 << 20;  // of buffers
+  static constexpr size_t kRetainedBytes = 1 << 20;  // Idle buffers above this size are shrunk.
   static constexpr uint64_t kGreetingUsMax = 5'000'000;
-  static constexpr size_t kStrangersMax = 256;  // dialled in, and not yet said who they are
+  /// The maximum number of incoming links that have not identified themselves yet.
+  static constexpr size_t kStrangersMax = 256;
 
   Outgoing& link_to(const Address& to);
   void tell_rejection(const SocketAddress& from, std::string_view why);
@@ -119,17 +122,20 @@ class PeerLinks {
   std::string hello_frame_;
   std::map<Address, std::unique_ptr<Outgoing>> outgoing_;
   std::list<std::unique_ptr<Incoming>> incoming_;
-  /// Of each peer, the last large frame that its link's end interrupted.
+  /// The received parts of a peer's last interrupted large frame, kept so that the transfer can
+  /// resume.
   struct Kept {
     KeptParts parts;
     uint64_t since_us = 0;
   };
   static constexpr uint64_t kKeptUsMax = 60'000'000;
   std::map<Address, Kept> kept_;
-  Timer silence_check_;  // while there is half a frame on any link
+  Timer silence_check_;  // Active while any link has a partially received frame.
   PeerLinkMetrics metrics_;
-  std::map<std::pair<std::string, std::string>, uint64_t> told_us_;  // (host, why): when logged
-  uint64_t jitter_ = 0x9e3779b97f4a7c15;  // spreads redials; needs no quality
+  /// The time at which each pair of host and rejection reason was last logged.
+  std::map<std::pair<std::string, std::string>, uint64_t> told_us_;
+  /// The state of a simple random generator for reconnect jitter.
+  uint64_t jitter_ = 0x9e3779b97f4a7c15;
 };
 
 }  // namespace kindred

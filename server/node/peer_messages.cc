@@ -9,7 +9,7 @@ namespace {
 
 constexpr size_t kHostBytesMax = 255;
 
-constexpr size_t kActorsMax = 1024;  // more than a context holds
+constexpr size_t kActorsMax = 1024;  // More actors than any causal context contains.
 
 enum class ControlKind : uint8_t {
   kCountKeys = 1,

@@ -13,14 +13,14 @@
 
 namespace kindred {
 
-/// First on each link: who dials, and where answers go.
+/// The first message on a link. It identifies the sender and gives the address for replies.
 struct LinkHello {
   NodeId node = 0;
   Address peer_address;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 
-/// "How many live keys have your whole copies of these partitions?" (DBSIZE)
+/// Asks a peer for the number of live keys in its replicas of `partitions`, for DBSIZE.
 struct CountKeys {
   uint64_t id = 0;
   std::vector<uint16_t> partitions;
@@ -33,7 +33,7 @@ struct CountKeysReply {
   friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
 };
 
-/// "Which of these actors are your copies?" (DCONTEXT)
+/// Asks a peer which of `actors` belong to its replicas, for DCONTEXT.
 struct AskActors {
   uint64_t id = 0;
   std::vector<ActorId> actors;
@@ -45,19 +45,20 @@ struct ActorsReply {
   friend bool operator==(const ActorsReply&, const ActorsReply&) = default;
 };
 
-/// "What you sent under this id is large, and I am still at it." See LargeWork.
+/// Reports that the large request or key identified by `id` is still being processed. See
+/// LargeWork.
 struct StillAtIt {
   MessageId id = 0;
   friend bool operator==(const StillAtIt&, const StillAtIt&) = default;
 };
 
-/// "I am about to go: coordinate without me." (RING DRAIN) Good for a moment, and said
-/// again until the node goes.
+/// Announces that the sender is drained (RING DRAIN) and should not coordinate requests. The
+/// announcement expires quickly, so the sender repeats it until it stops.
 struct Yielding {
   friend bool operator==(const Yielding&, const Yielding&) = default;
 };
 
-/// "Keep a copy of all that you hold, under this name." (RING BACKUP)
+/// Asks a peer to back up its data under `name`, for RING BACKUP.
 struct MakeBackup {
   uint64_t id = 0;
   std::string name;
@@ -65,19 +66,20 @@ struct MakeBackup {
 };
 struct BackupReply {
   uint64_t id = 0;
-  std::string error;      // empty: it is complete
-  std::string directory;  // on the sender's machine
+  std::string error;  // Empty on success.
+  std::string directory;  // The backup's path on the sender's machine.
   friend bool operator==(const BackupReply&, const BackupReply&) = default;
 };
 
-/// "Scripts were last flushed then, and those that I keep come to this." Who keeps others answers
-/// by ScriptsKnown.
+/// Carries the sender's last SCRIPT FLUSH time and a digest of its scripts. A receiver whose digest
+/// differs replies with ScriptsKnown.
 struct ScriptsDigest {
   uint64_t flushed_ms = 0;
   uint64_t digest = 0;
   friend bool operator==(const ScriptsDigest&, const ScriptsDigest&) = default;
 };
-/// "I keep these: tell me the rest." Each comes as a ScriptTold.
+/// Lists the sender's scripts. The receiver sends a ScriptTold for each script that is missing from
+/// the list.
 struct ScriptsKnown {
   uint64_t flushed_ms = 0;
   uint64_t room_bytes = UINT64_MAX;
@@ -90,16 +92,17 @@ struct ScriptTold {
   friend bool operator==(const ScriptTold&, const ScriptTold&) = default;
 };
 
-/// "What I know of libraries of functions comes to this." Who knows something else answers by
-/// LibrariesKnown.
+/// Carries a digest of the sender's function libraries. A receiver whose digest differs replies
+/// with LibrariesKnown.
 struct LibrariesDigest {
   uint64_t digest = 0;
   friend bool operator==(const LibrariesDigest&, const LibrariesDigest&) = default;
 };
-/// "I know these: tell me the rest." In turn it is told the same, as a reply, where it knew more.
+/// Lists the sender's library versions and requests the missing ones. If the receiver lacks some
+/// itself, it sends its own list with `is_reply` set.
 struct LibrariesKnown {
   bool is_reply = false;
-  std::string stamps;  // library_bytes.h, as below
+  std::string stamps;  // library_bytes.h defines the encoding of this field and of LibrariesTold.
   friend bool operator==(const LibrariesKnown&, const LibrariesKnown&) = default;
 };
 struct LibrariesTold {
@@ -107,18 +110,19 @@ struct LibrariesTold {
   friend bool operator==(const LibrariesTold&, const LibrariesTold&) = default;
 };
 
-/// Questions of one node's server to another's, apart from data and membership.
+/// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
     std::variant<CountKeys, CountKeysReply, AskActors, ActorsReply, Yielding, MakeBackup,
                  BackupReply, StillAtIt, LibrariesDigest, LibrariesKnown, LibrariesTold,
                  ScriptsDigest, ScriptsKnown, ScriptTold>;
 
-/// Payloads of frames of kind kHello and kControl. Decoding is false for anything malformed.
+/// These functions encode and decode the payloads of kHello and kControl frames. The decoders
+/// return false for malformed input.
 std::string encode_hello(const LinkHello& hello);
 [[nodiscard]] bool decode_hello(std::string_view bytes, LinkHello* hello);
 std::string encode_control(const ControlMessage& message);
 [[nodiscard]] bool decode_control(std::string_view bytes, ControlMessage* message);
-/// A complete frame with the message.
+/// Returns a complete kControl frame that contains the message.
 std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
 
 }  // namespace kindred

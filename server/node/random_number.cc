@@ -10,7 +10,7 @@ uint64_t random_number() {
   uint64_t number = 0;
   while (number == 0) {
     if (::getrandom(&number, sizeof number, 0) != sizeof number) {
-      std::abort();  // a system without randomness can't run a node
+      std::abort();  // A node cannot run safely without a random source.
     }
   }
   return number;

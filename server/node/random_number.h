@@ -4,7 +4,7 @@
 
 namespace kindred {
 
-/// From the system's source of secrets; never zero. Any thread.
+/// Returns a nonzero number from the system's secure random source. This function is thread-safe.
 uint64_t random_number();
 
 }  // namespace kindred

@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-/// Runs a node on this thread until it is told to stop, and opens it anew where it asks for that.
-/// Returns the process's exit code. Where the node can't be opened, `error` says why.
+/// Runs a node on this thread until it stops, reopening it whenever it requests a restart. Returns
+/// the process exit code. Sets `error` if the node cannot be opened.
 int serve(const Config& config, const std::string& version, const plugins::Registry& engines,
           const plugins::ResolverRegistry& resolvers, Log& log, std::string* error);
 

@@ -23,7 +23,7 @@ bool tell_service_manager(std::string_view state) {
   }
   std::memcpy(address.sun_path, name, length);
   if (name[0] == '@') {
-    address.sun_path[0] = '\0';  // Linux's names that are in no folder
+    address.sun_path[0] = '\0';  // '@' denotes Linux's abstract socket namespace.
   }
   const int descriptor = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (descriptor < 0) {

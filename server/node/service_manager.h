@@ -4,10 +4,9 @@
 
 namespace kindred {
 
-/// Tells who started the node what it is about, such as "READY=1", by the protocol of sd_notify(3):
-/// a datagram to the socket that NOTIFY_SOCKET names. Does nothing where that is not set. True
-/// unless it is set and the datagram can't be sent. Never blocks; any thread, while nothing changes
-/// the environment.
+/// Sends a state such as "READY=1" to the service manager using the sd_notify(3) protocol. Does
+/// nothing if NOTIFY_SOCKET is unset. Returns false only if sending fails. This function never
+/// blocks, and is thread-safe as long as the environment is not being modified.
 bool tell_service_manager(std::string_view state);
 
 }  // namespace kindred

@@ -14,12 +14,13 @@ namespace kindred {
 
 namespace {
 
-// Storage tokens of the driver's own; those of shards have their index (under 64) in the top byte.
+// The prefix of the driver's own storage tokens. It cannot clash with shard tokens, whose top byte
+// is a shard index below 64.
 constexpr StoreToken kListingTokens = StoreToken{0xff} << 56;
 constexpr uint32_t kListingEntries = 256;
 constexpr uint32_t kListingBytes = 1 << 20;
 
-/// Most messages are of these kinds, or small.
+/// Returns whether a message may need a large frame. The most common kinds take a fast path.
 bool may_be_large(const Message& message) {
   if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
     return write->record.size() > kPartBytes;
@@ -52,8 +53,8 @@ void ShardDriver::set_cluster(const std::shared_ptr<const ClusterDocument>& clus
   shard_.set_cluster(cluster, fresh_copies, outlet_.now());
 }
 
-// A message alone would wait for memory at every key: so those that ask for a key's state are read
-// ahead, and their keys brought near together.
+// Handling messages one by one would incur a cache miss per key, so single-key messages are batched
+// and their keys are prefetched together.
 bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
   const Now now = outlet_.now();
   const bool is_large = frame.payload.size() > kPartBytes;
@@ -97,7 +98,7 @@ bool ShardDriver::deliver_storage() {
   return store_.deliver(*this);
 }
 
-// Frames go first: the storage thread that is woken may take this thread's core.
+// Send frames first, because the storage thread may preempt this thread once it is woken.
 void ShardDriver::flush() {
   for (PeerOutput& output : outputs_) {
     if (output.builder.message_count() > 0) {
@@ -187,7 +188,7 @@ bool ShardDriver::is_storing(const KeyRef& key) {
 
 void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
   if (TableId::kind_of(range.id) == IdKind::kScan && !large_work_.empty()) {
-    waiting_scans_.push_back(token);  // ranges are read behind all writes before them
+    waiting_scans_.push_back(token);  // A range read waits for all earlier writes.
   }
   store_.read_range(range, token);
 }
@@ -206,7 +207,7 @@ void ShardDriver::quarantine(const KeyRef& key) {
   if (builder_for(to).append(message)) {
     return;
   }
-  send_gathered(to);  // the frame is full
+  send_gathered(to);  // The frame is full, so send it and start a new one.
   if (!builder_for(to).append(message)) {
     ++dropped_messages_;
   }
@@ -316,7 +317,8 @@ bool ShardDriver::is_held(uint32_t partition) {
   return shard_.copies().at(static_cast<uint16_t>(partition)).state != CopyState::kNone;
 }
 
-/// To the begin of the slot in the next layer of which this node has a copy; false where none is.
+/// Moves the listing to the start of its slot in the next ring layer for which this node has a
+/// replica. Returns false if there is none.
 bool ShardDriver::go_to_next_layer(SlotListing& listing) {
   const uint32_t slot_partitions = shard_.cluster().ring.slot_partitions();
   listing.after_key.clear();
@@ -332,12 +334,12 @@ bool ShardDriver::go_to_next_layer(SlotListing& listing) {
   return false;
 }
 
-// A range is read behind all writes before it.
+// A range read waits for all earlier writes, so it serves as a write barrier.
 void ShardDriver::after_writes(std::function<void()> done) {
   const StoreToken token = kListingTokens | ++last_listing_;
   barriers_.emplace(token, std::move(done));
   FetchRange range;
-  range.last_slot = 0;  // next to nothing
+  range.last_slot = 0;  // Keep the range minimal, because the result is not used.
   range.last_hash = 0;
   range.entries_max = 1;
   range.bytes_max = 1;

@@ -19,11 +19,12 @@
 
 namespace kindred {
 
-/// Where a shard's answers and messages go.
+/// Receives a shard's replies and outgoing messages.
 class ShardOutlet {
  public:
   virtual ~ShardOutlet() = default;
-  /// Called from within a step: must not step the shard. Tokens as they were submitted.
+  /// Delivers the result of the request submitted with `token`. This is called during a shard step,
+  /// so it must not call back into the shard.
   virtual void deliver_outcome(ClientToken token, Outcome&& outcome) = 0;
   virtual void deliver_page(ClientToken token, ScanPage&& page) = 0;
   virtual void deliver_wake(MessageId wait) = 0;
@@ -31,34 +32,35 @@ class ShardOutlet {
   virtual void deliver_step(StepMail mail) = 0;
   /// See ShardPorts::make_procedure().
   virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
-  /// A sealed frame of a turn's messages to `to`; the bytes hold during the call.
+  /// Sends a sealed frame of batched messages to a peer. `frame` is valid only during the call.
   virtual void deliver_frame(NodeId to, std::string_view frame) = 0;
-  /// The same for a large one, which holds one message.
+  /// Sends a large frame, which holds a single message, to a peer.
   virtual void deliver_large(NodeId to, LargeFrame frame) = 0;
   /// See LargeRecordPorts.
   virtual uint64_t moved_us(MessageId id) const = 0;
-  /// Something large of this id is under way as of now.
+  /// Records that the large transfer `id` has just made progress.
   virtual void note_moved(MessageId id) = 0;
   /// See NodeControl.
   virtual void key_moves(uint64_t key_hash) = 0;
-  /// What large records may take of the engine's disk.
+  /// Returns the disk space available for large records.
   virtual uint64_t spare_disk_bytes() = 0;
-  /// Runs `job` on another thread, then `then` on this one, outside of any step.
+  /// Runs `job` on a background thread, and then runs `then` on this thread between shard steps.
   virtual void run_aside(std::function<void()> job, std::function<void()> then) = 0;
-  /// The shard learned that `holder` goes by a later cluster document.
+  /// Reports that the member `holder` has a newer cluster configuration than this shard.
   virtual void want_document(NodeId holder) = 0;
-  /// A copy became whole, stopped being so, or went.
+  /// Reports that a replica has started or finished bootstrapping, or has been removed.
   virtual void copies_changed() = 0;
-  /// See StoreClient; the shard knows already.
+  /// See StoreClient. The shard has already been notified.
   virtual void storage_changed(StorageTrouble trouble, std::string_view text) = 0;
   virtual void engine_damaged(std::string_view text) = 0;
   virtual Now now() = 0;
 };
 
-/// Runs one worker's shard on its loop: gives it time, storage and a way out. One thread.
+/// Runs a worker's shard and connects it to the clock, storage and the network. Use this class only
+/// on the worker's thread.
 class ShardDriver final : public ShardPorts, public LargeRecordPorts, private StoreClient {
  public:
-  /// `store`, `resolvers` and `outlet` outlive the driver.
+  /// `store`, `resolvers` and `outlet` must outlive the driver.
   ShardDriver(const ShardConfig& config, NodeId self, StateStore& store,
               const plugins::ResolverRegistry& resolvers, ShardOutlet& outlet);
   ~ShardDriver() override;
@@ -66,41 +68,42 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   Shard& shard() { return shard_; }
 
   void set_cluster(const std::shared_ptr<const ClusterDocument>& cluster, CopyState fresh_copies);
-  /// Reads a data frame of a peer; false where it is malformed.
+  /// Processes a peer's data frame. Returns false if it is malformed.
   [[nodiscard]] bool receive_frame(NodeId from, const Frame& frame);
   void receive(NodeId from, const Message& message);
-  /// The same for a frame that lies in `assembled`, of which nothing large is copied. Others may
-  /// read no more of it.
+  /// Processes a data frame stored in `assembled` without copying its large values. The block may
+  /// be modified, so the caller must not read it afterwards.
   [[nodiscard]] bool receive_large(NodeId from, const Frame& frame,
                                    const boost::intrusive_ptr<ByteBlock>& assembled);
-  /// Steps for what storage has finished; true where there was anything.
+  /// Passes completed storage operations to the shard. Returns true if there were any.
   bool deliver_storage();
-  /// Sends what the steps of this turn gathered: storage batch and peer frames.
+  /// Sends the peer frames and the storage batch collected during this event loop iteration.
   void flush();
 
-  /// Whom to tell, every LargeWork::kTellUs, that large requests of theirs go on.
+  /// Returns the large requests that need a progress report every LargeWork::kTellUs.
   LargeWork& large_work() { return large_work_; }
   /// Whether a client waits behind the very large records that are being written.
   bool is_disk_awaited() const {
     return !waiting_scans_.empty() || large_work_.any_urgent(self_, LargePace::kValueBytesMin);
   }
 
-  /// Live keys of a slot in this node's copy, at most `limit`; `answer` is called later, once.
+  /// list_slot_keys() passes up to `limit` live keys of a slot in the local replica to this
+  /// callback, exactly once.
   using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
   void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer);
-  /// Shard::repair() of a partition that is this shard's. `answer` is called once, from within a
-  /// step: it must not step the shard.
+  /// repair() runs Shard::repair() on one of this shard's partitions and calls this callback once.
+  /// The callback runs during a shard step, so it must not call back into the shard.
   using RepairAnswer = std::function<void(const RepairReport&)>;
   void repair(uint16_t partition, RepairAnswer answer);
-  /// `done` is called once the engine has all that was stored before, from within a delivery: it
-  /// must not step the shard.
+  /// Calls `done` once all earlier writes have reached the engine. `done` runs inside
+  /// deliver_storage() and must not call into the shard.
   void after_writes(std::function<void()> done);
-  /// Live keys in this node's copies of those of `partitions` that are this shard's.
+  /// Counts the live keys in this shard's replicas of `partitions`.
   uint64_t count_live_keys(DatabaseId database, const std::vector<uint16_t>& partitions);
-  /// Those of `actors` that are this shard's copies now.
+  /// Returns the subset of `actors` that this shard's replicas currently use.
   std::vector<ActorId> own_actors(const std::vector<ActorId>& actors);
 
-  /// As the shard's document has them.
+  /// Returns the key-to-partition mapping of the shard's cluster configuration.
   const KeyPartitions& partitions() const { return messages_.partitions(); }
   uint64_t dropped_messages() const { return dropped_messages_; }
 
@@ -155,7 +158,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   };
 
   struct SlotListing {
-    FetchRange next;  // after_key views after_key below
+    FetchRange next;  // `next.after_key` points into the `after_key` member below.
     std::string after_key;
     uint32_t limit = 0;
     std::vector<std::string> keys;
@@ -199,12 +202,13 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   ShardOutlet& outlet_;
   FrameOrigin origin_;
   MessageReader messages_{1};
-  MessagesAhead ahead_;              // of the frame being read
-  std::vector<PeerOutput> outputs_;  // few peers: a scan beats a hash
+  MessagesAhead ahead_;  // The messages of the current frame that await prefetching.
+  std::vector<PeerOutput> outputs_;  // There are few peers, so a linear search beats hashing.
   std::string record_;
   std::string change_;
-  LargeRecords& large_records_;  // the store's
-  uint64_t large_key_hash_ = 0;  // of the last large record encoded in this turn
+  LargeRecords& large_records_;  // Owned by the store.
+  /// The key hash of the last large record encoded in this event loop iteration.
+  uint64_t large_key_hash_ = 0;
   LargeWork large_work_;
   std::vector<StoreToken> waiting_scans_;
   uint64_t dropped_messages_ = 0;

@@ -1,4 +1,4 @@
-// What a shard's driver does about large records (docs/design/large-values.md).
+// ShardDriver's handling of large records (docs/design/large-values.md).
 #include <memory>
 #include <utility>
 
@@ -12,7 +12,7 @@ namespace kindred {
 
 namespace {
 
-/// A shorter frame has left before anybody wonders what became of its key.
+/// Frames below this size are sent quickly enough that their keys need no progress reports.
 constexpr size_t kToldFrameBytes = size_t{4} << 20;
 
 }  // namespace
@@ -28,7 +28,8 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
     return !messages_.failed();
   }
   if (const auto* passed = std::get_if<PassOn>(message); passed != nullptr) {
-    // The head of the value's record takes the place of all before the value, the key too.
+    // The record header will overwrite the bytes before the value, including the key, so copy the
+    // key first.
     Operation operation = *passed->operation;
     const std::string key(operation.key.key);
     operation.key.key = key;
@@ -68,7 +69,7 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
   return status;
 }
 
-/// What this node now stores, or coordinates, for a peer.
+/// Starts progress reports if the message asks this node to store or coordinate a large value.
 void ShardDriver::note_large(NodeId from, const Message& message) {
   const auto begin = [&](MessageId id, size_t bytes) {
     if (bytes > kPartBytes && id != 0) {
@@ -114,7 +115,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
   outlet_.key_moves(frame.key_hash);
   if (frame.size() <= kPartBytes) {
-    // It only might have been large, and keeps its place among the small ones.
+    // The frame turned out to be small, so send it in order with the other small frames.
     FrameHeader header;
     static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
     seal_frame(header, frame.begin.data());

@@ -8,12 +8,12 @@
 
 namespace kindred {
 
-/// When something large last moved: the parts of a message, by the message's id; a record that is
-/// read, computed, written or sent, by its key's hash. Whoever waits for it waits for as long as it
-/// moves. Any thread.
+/// Records when each large transfer last made progress, so that requests waiting for it do not time
+/// out. Messages are identified by their ID, and records by the hash of their key. This class is
+/// thread-safe.
 class Transfers {
  public:
-  /// How often other nodes are told of a key.
+  /// The minimum interval between progress reports to other nodes for one key.
   static constexpr uint64_t kTellUs = 50'000;
 
   void moved(MessageId id, uint64_t now_us) {
@@ -22,7 +22,7 @@ class Transfers {
       note(id, now_us);
     }
   }
-  /// The same of a key at this node. True where it is time to tell the others.
+  /// Records local progress on a key. Returns true if it is time to report that to the other nodes.
   [[nodiscard]] bool key_moved(uint64_t key_hash, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     note(LargeRecordPorts::kAnyKey, now_us);
@@ -32,7 +32,7 @@ class Transfers {
     return is_due;
   }
 
-  /// 0: not lately.
+  /// Returns the time of the last progress, or 0 if there was none recently.
   uint64_t moved_us(MessageId id) const {
     const std::lock_guard lock(mutex_);
     const auto found = transfers_.find(id);

@@ -18,23 +18,24 @@ namespace {
 constexpr unsigned kReadersPerWorker = 2;
 constexpr uint64_t kIdleCheckMs = 1000;
 constexpr uint32_t kLoginDelayMs = 100;
-/// Large collections take at most one part in so many of the memory, at all workers together.
+/// The cached large collections of all workers may use at most 1/kLargeShare of the memory.
 constexpr uint64_t kLargeShare = 8;
-constexpr uint64_t kHugeShare = 4;  // the same of huge ones
+constexpr uint64_t kHugeShare = 4;  // Huge collections may use at most 1/kHugeShare.
 
 bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
   return effective_durability(config.durability, engine) == DurabilityDirective::kGroup;
 }
 
-/// What was synced is there when an engine comes back from trouble; the rest need not be, and then
-/// it takes another run of the node, whose copies are filled.
+/// Creates the worker's store. If all writes are synced, the store can resume after a storage
+/// error. Otherwise writes may have been lost, so the node must restart and bootstrap its replicas.
 std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
                                        HeldWrites* held, std::function<void()> wake,
                                        DirectStore::RunAside run_aside) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
     auto store = std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_aside));
-    // Its one setting is a bound, for which it has to see all that is stored.
+    // The memory engine's only setting is a size limit. If it is set, collections must be stored in
+    // the engine so that they count towards it.
     if (config.storage_engine == "memory" && config.engine_settings.empty()) {
       store->keep_collections();
     }
@@ -56,12 +57,13 @@ Durability durability_of(const Config& config, const plugins::Capabilities& engi
   return Durability::kMemory;
 }
 
-/// Of a token with its origin: the worker and its session.
+/// Extracts the worker and session from a token that was tagged by with_origin().
 ConnectionId connection_of(ClientToken token) {
   return token >> (TokenParts::kSlotBits + TokenParts::kPartBits);
 }
 
-/// Reaping goes on without anti-entropy.
+/// Returns the interval of anti-entropy and tombstone reaping. Reaping runs even if anti-entropy is
+/// disabled.
 uint64_t cycle_interval_ms(const Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
@@ -134,7 +136,8 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
   watch_idle_clients();
 }
 
-/// Where writes are not synced nobody waits for the disk, and large ones would gather in memory.
+/// Throttle disk writes only if they are synced. Otherwise clients do not wait for the disk, and
+/// throttled writes would pile up in memory.
 void Worker::set_large_pace() {
   shared_.large_pace.set_rate(config_->large_value_bytes_per_s, syncs_writes());
 }
@@ -151,7 +154,7 @@ void Worker::watch_idle_clients() {
   }
 }
 
-/// Cycles of anti-entropy and of reaping begin once there are copies.
+/// Schedules the anti-entropy and reaping cycles, which start once the shard exists.
 void Worker::await_cycles() {
   const uint64_t interval_ms = driver_ ? cycle_interval_ms(*config_) : 0;
   if (interval_ms == cycle_interval_ms_) {
@@ -292,7 +295,9 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
   taker.progress = progress;
   Inventory inventory = kindred::take_inventory(engine_, view_->document->partitions(), taker);
   if (!inventory.status.ok()) {
-    damaged.clear();  // to note their loss would overwrite round marks that were not read
+    // The scan is incomplete. Recording these losses would overwrite reap round markers that it has
+    // not read.
+    damaged.clear();
   }
   for (auto& [bytes, key] : damaged) {
     key.key = bytes;
@@ -309,7 +314,8 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
   return inventory;
 }
 
-// Only the inventory shows copies that are to be handed over, so nothing is told before.
+// Reports transfer progress to the node. This waits for the startup scan, which discovers the
+// replicas that still need an ownership handoff.
 void Worker::tell_progress() {
   is_progress_due_ = false;
   if (!is_inventory_taken_) {
@@ -461,7 +467,8 @@ void Worker::run_at_hubs(const std::function<void(SessionHub&)>& run) {
   }
 }
 
-/// With several workers most keys of a pipeline are other workers', who get them in a batch anyway.
+/// Prefetch only with a single worker. Otherwise most keys belong to other workers, which receive
+/// them in batches anyway.
 void Worker::prefetch(std::span<const KeyRef> keys) {
   if (setup_.worker_count == 1) {
     if (driver_) {

@@ -29,8 +29,9 @@
 
 namespace kindred {
 
-/// One event loop with its share of the partitions and of the clients. All but post(), index() and
-/// join() on its own thread; worker 0's is the process's main thread.
+/// An event loop that serves a share of the node's partitions and clients. Except for post(),
+/// index(), join() and methods marked otherwise, call its methods only on its own thread. Worker 0
+/// runs on the main thread.
 class Worker final : public ShardOutlet {
  public:
   struct Setup {
@@ -38,17 +39,17 @@ class Worker final : public ShardOutlet {
     uint8_t worker_count = 1;
     std::shared_ptr<const Config> config;
     std::shared_ptr<const Users> users;
-    const plugins::ResolverRegistry* resolvers = nullptr;  // outlives the worker
+    const plugins::ResolverRegistry* resolvers = nullptr;  // Must outlive the worker.
     std::shared_ptr<AccessLog> access_log;
-    std::function<void(std::string_view)> log_client_closed;  // any thread
+    std::function<void(std::string_view)> log_client_closed;  // Must be thread-safe.
     std::shared_ptr<ScriptStore> scripts;
     std::shared_ptr<LibraryStore> libraries;
-    ScriptEngine::Log log_script;       // any thread
-    HeldWrites* held_writes = nullptr;  // see StorageThreads; outlives the worker
+    ScriptEngine::Log log_script;  // Must be thread-safe.
+    HeldWrites* held_writes = nullptr;  // Must outlive the worker. See StorageThreads.
   };
 
-  /// `engine`, `shared` and `control` outlive the worker; so does the vector, in which all workers
-  /// stand by index before any runs.
+  /// All reference arguments except `setup` must outlive the worker. `workers` must hold every
+  /// worker at its index before any of them runs.
   Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared, NodeControl& control,
          std::vector<std::unique_ptr<Worker>>& workers);
   ~Worker() override;
@@ -56,29 +57,30 @@ class Worker final : public ShardOutlet {
   uint8_t index() const { return setup_.index; }
   Loop& loop() { return loop_; }
 
-  /// Runs the loop on a thread of its own (all but worker 0) until quit(); join() waits for it.
+  /// Runs the event loop on a new thread until quit() is called. Worker 0 does not use this.
   void start_thread();
   void quit() { loop_.stop(); }
   void join();
 
-  /// Any thread.
+  /// Queues a message for this worker. May be called from any thread.
   void post(WorkerMessage message) { mailbox_.post(std::move(message)); }
   void post_errand(std::function<void()> run) { post(Errand{std::move(run)}); }
 
-  /// A message of this turn to another worker; leaves at the turn's end.
+  /// Queues a message for a worker. It is sent at the end of the current event loop iteration.
   void send_to(uint8_t worker, WorkerMessage message);
 
   void submit(ClientToken token, const Operation& operation);
   void submit_scan(ClientToken token, const ScanRequest& request);
   void await(ClientToken token, const Await& wait);
   void list_slot_keys(ClientToken token, uint16_t slot, uint32_t limit);
-  /// NodeService::visit_hubs().
+  /// Implements NodeService::visit_hubs().
   void visit_hubs(ClientToken token, const NodeService::HubVisit& visit);
   void run_at_hubs(const std::function<void(SessionHub&)>& run);
   void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
   void prefetch(std::span<const KeyRef> keys);
 
-  /// The first call makes the shard. `ready` and liveness come with later views.
+  /// Installs a cluster configuration. The first call creates the shard. Changes in readiness and
+  /// liveness arrive later through set_view().
   void set_cluster(std::shared_ptr<const ClusterView> view, CopyState fresh_copies);
   void set_view(std::shared_ptr<const ClusterView> view) {
     view_ = std::move(view);
@@ -96,34 +98,38 @@ class Worker final : public ShardOutlet {
     clients_.serve(client.socket, client.tls.get(), config_->tcp_keepalive_s);
   }
 
-  /// Counts and checks what the engine holds, after the first set_cluster() and before traffic.
-  /// `save`: where copies that it holds need not be counted.
+  /// Counts and validates the stored records. Call this after the first set_cluster() and before
+  /// serving requests. Replicas whose Merkle trees were saved under `save` are not scanned.
   Inventory take_inventory(const std::optional<SaveMark>& save,
                            const std::function<void(uint64_t)>& progress);
 
-  /// Orderly stop, first part: no more input and no new commands on keys; `done` once no
-  /// transaction and no write of several stages is left half done, or none has moved for so long.
-  /// All workers' shards are needed until then.
+  /// Runs the first shutdown phase, which stops accepting input and new key commands. Calls `done`
+  /// once all transactions and multi-stage writes have finished, or none has progressed for
+  /// `patience_ms`. The shards of all workers must keep running until then.
   void finish_begun(uint64_t patience_ms, std::function<void()> done);
-  /// Then: `done` once nothing is in flight or the time is over; close_storage() last.
+  /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
+  /// expires. Call close_storage() afterwards.
   void drain(uint64_t timeout_ms, std::function<void()> done);
   void close_storage();
-  /// After that, on any thread: what the next start need not count (Shard::saved_copy()).
+  /// Returns a replica's Merkle tree and key counts to save for the next startup
+  /// (Shard::saved_copy()). Any thread may call this after close_storage().
   std::optional<SavedCopy> saved_copy(uint16_t partition);
 
-  /// Its part of the answer to a poll.
+  /// Returns this worker's contribution to a poll.
   Tally answer(const Question& question);
-  /// After SharedCounters::wanted_changes has changed.
+  /// Applies a change of SharedCounters::wanted_changes.
   void refresh_news();
-  /// To the other workers' caches, before the replies to these writes leave.
+  /// Sends cache invalidations to the other workers. Call this before replying to the writes that
+  /// caused them.
   void post_changed_keys(const Changes& changes);
 
   WorkerFigures figures();
   /// This worker's part of RING HINTS and RING TRANSFERS.
   RingFigures ring_figures();
-  /// NodeService::repair(); answered once, perhaps within the call.
+  /// Implements NodeService::repair(). Calls `answer` once, possibly before returning.
   void repair(std::optional<PartitionIndex> wanted, const FiguresAnswer& answer);
-  /// Any thread; up to date within a moment.
+  /// Returns the number of bootstrapping replicas, which may be slightly stale. May be called from
+  /// any thread.
   uint32_t filling_copies() const { return filling_copies_.load(std::memory_order_relaxed); }
 
   const ClusterView& view() const { return *view_; }
@@ -131,7 +137,7 @@ class Worker final : public ShardOutlet {
   Now now() override { return now_; }
   Now refresh_now();
 
-  /// Null before the worker is in a cluster.
+  /// Returns the shard driver, or null if the node has not joined a cluster yet.
   ShardDriver* driver() { return driver_ ? &*driver_ : nullptr; }
   SessionHub& hub() { return hub_; }
   StateStore& store() { return *store_; }
@@ -140,13 +146,14 @@ class Worker final : public ShardOutlet {
   Worker& other(uint8_t index) { return *workers_[index]; }
   uint8_t worker_of(uint16_t partition) const {
     if (setup_.worker_count == 1) {
-      return 0;  // without dividing
+      return 0;  // Avoid the division below.
     }
     return view_->document == nullptr
                ? static_cast<uint8_t>(partition % setup_.worker_count)
                : worker_of(partition, view_->document->ring, setup_.worker_count);
   }
-  /// A slot's partitions of all layers are one worker's.
+  /// Returns the worker that serves a partition. A slot maps to the same worker in every ring
+  /// layer.
   static uint8_t worker_of(uint16_t partition, const Ring& ring, uint8_t worker_count) {
     const uint32_t slots = ring.slot_partitions();
     const uint32_t first = partition < slots ? partition : partition % slots;
@@ -216,16 +223,19 @@ class Worker final : public ShardOutlet {
   std::atomic<uint32_t> filling_copies_{0};
   bool is_inventory_taken_ = false;
   uint64_t mended_copies_told_ = 0;
-  bool is_progress_due_ = false;  // told at the end of the turn, however many copies changed
+  /// Set if transfer progress must be reported at the end of this event loop iteration.
+  bool is_progress_due_ = false;
   Now now_;
 
   Loop loop_;
   Wakeup wakeup_;
   Mailbox<WorkerMessage> mailbox_;
-  Mailbox<std::shared_ptr<const Changes>> changed_keys_;  // by the other workers' clients
+  /// Cache invalidations caused by the clients of other workers.
+  Mailbox<std::shared_ptr<const Changes>> changed_keys_;
   std::vector<WorkerMessage> arrived_;
-  std::vector<std::vector<WorkerMessage>> outboxes_;  // by worker
-  std::vector<StepMail> early_steps_;                 // arrived before the shard had read its logs
+  std::vector<std::vector<WorkerMessage>> outboxes_;  // Indexed by destination worker.
+  /// Transaction steps that arrived before the shard had read its logs.
+  std::vector<StepMail> early_steps_;
 
   std::unique_ptr<StateStore> store_;
   SessionSettings settings_;
@@ -237,15 +247,15 @@ class Worker final : public ShardOutlet {
   Timer idle_check_;
   Timer cycle_time_;
   Timer pause_end_;
-  Timer news_time_;  // while keys are watched for their end, or being moved
+  Timer news_time_;  // Active while key expiry is being watched or keys are being migrated.
   bool wants_copy_news_ = false;
   Timer deferred_writes_time_;
-  Timer large_work_time_;           // while there is any
-  uint64_t cycle_interval_ms_ = 0;  // that the timer goes by
+  Timer large_work_time_;  // Active while large requests need progress reports.
+  uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_time_`.
   std::optional<Timer> finish_check_;
   std::optional<Timer> drain_check_;
   TurnEnd turn_end_;
-  std::optional<BackgroundThread> aside_;  // from its first job on
+  std::optional<BackgroundThread> aside_;  // Started when the first background job is posted.
   std::thread thread_;
 };
 

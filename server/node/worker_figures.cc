@@ -1,4 +1,4 @@
-// What a worker counts, for INFO and the metrics.
+// Collects a worker's metrics for INFO and /metrics.
 #include <algorithm>
 
 #include "server/node/worker.h"
@@ -53,7 +53,7 @@ WorkerFigures Worker::figures() {
   figures.whole_copies = copies.count(CopyState::kWhole);
   for (uint32_t partition = 0; partition < copies.size(); ++partition) {
     Copy& copy = copies.at(static_cast<uint16_t>(partition));
-    // Also of copies that have gone: a counter must not fall.
+    // Include replicas that have been removed, because a counter must never decrease.
     copy.count.for_each([&](DatabaseId, LiveCount& count) {
       figures.expired_keys += count.expired(now_.cluster_ms);
     });

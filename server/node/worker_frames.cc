@@ -1,5 +1,5 @@
-// A worker's part in frames between nodes: what comes for it, what it sends, and who is to know
-// that large requests go on.
+// A worker's handling of incoming and outgoing peer frames, and its progress reports for large
+// requests.
 #include <algorithm>
 #include <filesystem>
 #include <utility>
@@ -69,7 +69,7 @@ uint64_t Worker::spare_disk_bytes() {
   constexpr uint64_t kKeptBytesMax = uint64_t{256} << 20;
   constexpr uint64_t kKeptPart = 20;
   if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
-    return UINT64_MAX;  // it has no disk, or another server's
+    return UINT64_MAX;  // The engine does not use the local disk.
   }
   std::error_code unknown;
   const std::filesystem::space_info disk = std::filesystem::space(config_->dir, unknown);

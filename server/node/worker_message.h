@@ -14,7 +14,7 @@
 
 namespace kindred {
 
-// The top byte of a client's token, which sessions leave to the node, is the worker that asked.
+// The top byte of a client token identifies the requesting worker. Sessions leave that byte unused.
 inline constexpr unsigned kOriginShift = 56;
 constexpr ClientToken with_origin(ClientToken token, uint8_t worker) {
   return token | ClientToken{worker} << kOriginShift;
@@ -26,11 +26,11 @@ constexpr ClientToken without_origin(ClientToken token) {
   return token & ((ClientToken{1} << kOriginShift) - 1);
 }
 
-// What workers hand to each other: owned copies.
+// The messages that workers send to each other. Each message owns its data.
 
 struct ForwardedOperation {
   ClientToken token = 0;
-  Operation operation;  // its value is owned, its key views key_bytes once at its place
+  Operation operation;  // Owns its value. Its key points into `key_bytes` after settle().
   std::string key_bytes;
 
   ForwardedOperation(ClientToken asked_by, const Operation& asked)
@@ -54,9 +54,9 @@ struct ForwardedPage {
   ClientToken token = 0;
   ScanPage page;
 };
-/// A client of any worker waits for a key; `wait.id` has the client's worker in its top byte.
+/// Registers a client that is blocked on a key. The top byte of `wait.id` is the client's worker.
 struct ForwardedWait {
-  Await wait;  // its key views key_bytes once at its place
+  Await wait;  // Its key points into `key_bytes` after settle().
   std::string key_bytes;
 
   explicit ForwardedWait(const Await& said) : wait(said), key_bytes(said.key.key) {}
@@ -65,7 +65,7 @@ struct ForwardedWait {
     return wait;
   }
 };
-/// To the client's worker: it is to try again.
+/// Tells a blocked client's worker to retry the client's command.
 struct WokenClient {
   ClientToken token = 0;
 };
@@ -78,7 +78,7 @@ struct ArrivedLargeFrame {
   NodeId from = 0;
   boost::intrusive_ptr<ByteBlock> assembled;
 };
-/// A worker's messages for a peer, as a data frame; to worker 0, which has the links.
+/// A data frame for a peer. It is sent to worker 0, which owns the peer links.
 struct DepartingFrame {
   NodeId to = 0;
   std::string bytes;
@@ -90,9 +90,9 @@ struct DepartingLargeFrame {
 /// A connected socket for the worker to serve.
 struct NewClient {
   int socket = -1;
-  std::shared_ptr<const TlsContext> tls;  // null: none
+  std::shared_ptr<const TlsContext> tls;  // Null for a connection without TLS.
 };
-/// Anything rare: runs on the worker's thread.
+/// An arbitrary task to run on the worker's thread, used for infrequent operations.
 struct Errand {
   std::function<void()> run;
 };

@@ -1,4 +1,4 @@
-// A worker's part in what nodes tell and ask each other for their clients' sake.
+// A worker's handling of polls, keyspace events and client-side cache invalidation.
 #include <memory>
 #include <string>
 #include <utility>
@@ -25,7 +25,8 @@ void Worker::refresh_news() {
   const uint32_t wanted = shared_.sessions.wanted_changes.load(std::memory_order_relaxed);
   wants_copy_news_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
   driver_->shard().want_news(wants_copy_news_, (wanted & kWantChangedKeys) != 0, refresh_now());
-  // The router goes on at the end of each turn, so also at the end of the timer's.
+  // Keep the timer running during a key migration. It wakes the event loop, and the router advances
+  // at the end of each iteration.
   if (!wants_copy_news_ && !hub_.router().is_regrouping()) {
     news_time_.stop();
   } else if (!news_time_.active()) {
@@ -54,7 +55,8 @@ void Worker::take_changed_keys() {
   }
 }
 
-/// As in Redis, a write that this node has acknowledged invalidates before any later reply.
+/// As in Redis, the invalidation for a write that this node has acknowledged is sent before any
+/// later reply.
 void Worker::before_commands() {
   refresh_now();
   if (hub_.tracking().figures().clients != 0) {

@@ -1,4 +1,4 @@
-// A worker's part of what RING tells and asks for.
+// A worker's part of the RING statistics and of RING REPAIR.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -28,7 +28,7 @@ std::string_view copy_name(CopyState state) {
 RingFigures Worker::ring_figures() {
   RingFigures figures;
   if (engine_capabilities_.thread_bound || setup_.index == 0) {
-    // What an engine has not written out yet it may not count as data.
+    // An engine may not count unflushed writes as data, so fall back to its memory usage.
     plugins::EngineStats stats = engine_.stats();
     store_->add_own_figures(&stats);
     figures.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
@@ -50,7 +50,7 @@ RingFigures Worker::ring_figures() {
   return figures;
 }
 
-// Where this worker has none of what was asked for, the answer is empty.
+// The answer is empty if this worker stores none of the requested partitions.
 void Worker::repair(std::optional<PartitionIndex> wanted, const FiguresAnswer& answer) {
   std::vector<uint16_t> partitions;
   if (driver_) {

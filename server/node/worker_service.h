@@ -6,7 +6,8 @@ namespace kindred {
 
 class Worker;
 
-/// What a worker's sessions ask: keys' operations of the worker itself, the rest of the node.
+/// The NodeService for one worker's sessions. It passes key operations to the worker and node-level
+/// requests to the node.
 class WorkerService final : public NodeService {
  public:
   explicit WorkerService(Worker& worker) : worker_(worker) {}
@@ -57,7 +58,7 @@ class WorkerService final : public NodeService {
   void run_aside(ClientToken token, std::function<void()> job) override;
 
  private:
-  /// Runs on worker 0's thread, after this turn.
+  /// Posts `run` to worker 0's thread.
   void at_node(std::function<void()> run);
 
   Worker& worker_;

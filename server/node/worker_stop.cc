@@ -1,4 +1,4 @@
-// A worker's part of an orderly stop.
+// A worker's part of a graceful shutdown.
 #include <utility>
 
 #include "server/node/worker.h"

@@ -1,4 +1,4 @@
-// What a worker does at the end of each turn of its loop.
+// The work that a worker does at the end of each event loop iteration.
 #include "server/node/worker.h"
 #include "server/session/leader_procedure.h"
 
@@ -10,8 +10,8 @@ std::unique_ptr<Procedure> Worker::make_procedure(const Operation& operation) {
   });
 }
 
-// Steps that storage answers set off, replies that let sessions go on, and commands that these then
-// run feed each other: around until all is still. What goes out leaves in one write each.
+// Storage completions produce replies, replies resume sessions, and sessions issue new commands, so
+// repeat until nothing makes progress. Output is batched per connection.
 void Worker::end_turn() {
   clients_.process_gathered();
   const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);

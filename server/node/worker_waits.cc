@@ -1,4 +1,4 @@
-// Clients that wait for keys: between a worker's sessions and the shards that know of the keys.
+// Routes blocked clients' waits and wakeups between sessions and the shards that own the keys.
 #include <utility>
 
 #include "server/node/worker.h"
@@ -22,8 +22,8 @@ void Worker::handle(ForwardedWait& said) {
   }
 }
 
-/// By mail also to this worker's own clients: they ask at once, and no step may come within
-/// another.
+/// Use the mailbox even for this worker's own clients. A woken client retries immediately, which
+/// would otherwise re-enter the shard.
 void Worker::deliver_wake(MessageId wait) {
   const uint8_t worker = origin_of(wait);
   if (worker < workers_.size()) {

@@ -1,4 +1,4 @@
-# Between the keys that clients name and those that the store holds. No I/O.
+# Maps client key names to stored keys and migrates keys. This module does no I/O.
 kindred_room(kindred_routing
   WARM key_layout.cc key_router.cc
   COLD key_carrier.cc regrouper.cc

@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kCarriedBytesMax = size_t{16} << 20;
 constexpr size_t kBytesAroundCarried = 80;
 constexpr uint32_t kWalkPageKeys = 512;
-constexpr size_t kWalkCarriesMax = 32;  // at once
+constexpr size_t kWalkCarriesMax = 32;  // The number of keys that a scan migrates concurrently.
 
 }  // namespace
 
@@ -36,8 +36,8 @@ ClientToken KeyCarrier::next_token() {
   return kFirstRouterToken + ++counter_;
 }
 
-/// Owners alone count: the read meets every write from before, and every later read meets the
-/// write.
+/// Chooses quorums without fallback nodes, so that the migration's read overlaps every earlier
+/// write and its write overlaps every later read.
 QuorumSpec KeyCarrier::quorum_for(const KeyRef& key, OpKind kind) {
   const Keyspace* keyspace = find_keyspace(
       kind == OpKind::kRead ? cluster_->regrouping.other : cluster_->keyspaces, key.key);
@@ -122,7 +122,8 @@ void KeyCarrier::go_on(const std::function<void(const std::string& key, bool ok)
     const std::string key = std::move(carry.key);
     carries_.erase(token);
     end(key, ok);
-    // An owner says so once the regrouping is over there. Who waits goes on with the next document.
+    // A replica replies kOverloaded if it has already seen the migration end. Waiting operations
+    // then resume when the next cluster configuration arrives.
     if (outcome.code != OutcomeCode::kOverloaded) {
       ended(key, ok);
     }

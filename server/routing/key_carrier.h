@@ -16,41 +16,43 @@
 
 namespace kindred {
 
-/// Carries keys from their old places to their new ones: reads a quorum of the owners there, and
-/// has a quorum of the owners here merge that. Any number of carriers may do so at once. Keys are
-/// named by their new full keys. One thread.
+/// Migrates keys by reading each from a quorum of its old replicas and merging it into a quorum of
+/// its new ones. This is idempotent, so several nodes may migrate a key concurrently. Keys are
+/// identified by their new full keys. This class is not thread-safe.
 class KeyCarrier {
  public:
-  /// Both outlive the carrier.
+  /// Both arguments must outlive this object.
   KeyCarrier(RoutePorts& ports, const KeyLayout& layout) : ports_(ports), layout_(layout) {}
 
-  /// With another regrouping, or another phase of it, all that was under way is forgotten.
+  /// Installs a cluster configuration. If the migration or its phase has changed, work in progress
+  /// is abandoned.
   void set_cluster(std::shared_ptr<const ClusterDocument> cluster);
-  /// Known to be at its new place.
+  /// Returns true if the key is known to be at its new location.
   bool has_carried(const std::string& key) const { return carried_.contains(key); }
   void carry(const std::string& key);
-  /// Goes over the whole store. After a failure the next call goes on where it was.
+  /// carry_all() scans the whole store, migrates the remaining keys and then calls this callback.
+  /// After a failure, the next call resumes where the scan stopped.
   using WalkDone = std::function<void(bool ok, uint64_t keys)>;
   void carry_all(WalkDone done);
 
-  /// Answers are only noted: they may come within a step of a shard.
+  /// These two functions only queue their results, because they may be called during a shard step.
   void answered(ClientToken token, Outcome&& outcome);
   void scanned(ClientToken token, ScanPage&& page);
-  /// Goes on, and tells whose carrying has ended.
+  /// Processes the queued results and calls `ended` for each key whose migration has finished.
   void go_on(const std::function<void(const std::string& key, bool ok)>& ended);
 
  private:
   struct Carry {
     std::string key;
     bool is_read = false;
-    std::shared_ptr<Value> record;  // while another thread makes it
+    std::shared_ptr<Value> record;  // Set while a background thread encodes the record.
   };
   struct Walk {
-    WalkDone done;  // null: none is under way
+    WalkDone done;  // Null if no scan of the store is in progress.
     uint64_t cursor = 0;
     uint64_t keys = 0;
-    ClientToken scan = 0;          // under way
-    std::optional<ScanPage> page;  // with the keys that are left of it
+    ClientToken scan = 0;  // The outstanding scan request, or 0 for none.
+    std::optional<ScanPage> page;  // The unprocessed keys of the current page.
     std::unordered_set<std::string> awaited;
     bool has_failed = false;
   };
@@ -69,7 +71,7 @@ class KeyCarrier {
   std::unordered_map<ClientToken, Carry> carries_;
   std::unordered_set<std::string> under_way_;
   std::deque<std::pair<ClientToken, Outcome>> answers_;
-  std::unordered_set<std::string> carried_;  // lately
+  std::unordered_set<std::string> carried_;  // A bounded cache of recently migrated keys.
   size_t carried_bytes_ = 0;
   Walk walk_;
 };

@@ -23,7 +23,7 @@ void KeyLayout::place(uint8_t database, KeyRef* key) const {
   key->database = database;
   key->is_routed = true;
   key->slot = groups_.slot_of(id, key->key);
-  // Only layers go by the key.
+  // The full key is needed only to choose between ring layers.
   const std::string full = partitions_.layers() > 1 ? full_key(id, key->key) : std::string();
   key->partition = static_cast<uint16_t>(partitions_.of(full, key->slot));
 }

@@ -11,8 +11,8 @@
 
 namespace kindred {
 
-/// Where the keys that clients name lie, by one cluster document. Databases are given by their
-/// numbers, below kDatabases.
+/// Maps client key names to slots and partitions under one cluster configuration. A `database`
+/// argument is the number used with SELECT, and must be below kDatabases.
 class KeyLayout {
  public:
   KeyLayout() : KeyLayout(ClusterDocument{}, KeyPartitions()) {}
@@ -21,22 +21,24 @@ class KeyLayout {
 
   const KeyPartitions& partitions() const { return partitions_; }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
-  /// Tells apart layouts that number the databases differently, or of which only one migrates keys.
+  /// Returns a value that differs between two layouts if they number the databases differently or
+  /// only one of them is migrating keys.
   uint64_t digest() const {
     uint64_t order = 0;
     for (const DatabaseId id : ids_) {
       order = order * kDatabases + id;
     }
+    /// The IDs form a permutation, so flipping one bit cannot produce another valid order.
     return order ^
-           (moving_ != 0 ? 1 : 0);  // the ids are a permutation, so this matches no other order
+           (moving_ != 0 ? 1 : 0);
   }
-  /// Whether the names of database 0 are their full keys, and no key is being moved.
+  /// Returns true if key names in database 0 need no translation and no migration is in progress.
   bool is_plain() const { return is_plain_; }
-  /// Whether some of its keys lie at two places now.
+  /// Returns whether the database is being migrated, so that some keys exist in two locations.
   bool is_being_carried(uint8_t database) const { return has_database(carried_, id_of(database)); }
 
-  /// The key as sessions handle it: its name, with the slot and partition where it lies. Views
-  /// `name`.
+  /// Returns the key in the form that sessions use: its name with its slot and partition. The
+  /// result points into `name`.
   KeyRef client_key(uint8_t database, std::string_view name) const {
     KeyRef key = make_key(name, partitions_);
     if (database != 0 || !is_plain_ || has_key_prefix(name)) [[unlikely]] {
@@ -45,9 +47,9 @@ class KeyLayout {
     return key;
   }
   [[nodiscard]] std::string full_key(DatabaseId id, std::string_view name) const;
-  /// By Regrouping::other.
+  /// Returns the full key under the migration's other set of keyspaces (Regrouping::other).
   [[nodiscard]] std::string other_key(DatabaseId id, std::string_view name) const;
-  /// Whether a regrouping under way gives the key another place.
+  /// Returns whether the current migration changes the key's location.
   [[nodiscard]] bool moves(DatabaseId id, std::string_view name) const;
 
  private:

@@ -65,7 +65,8 @@ void KeyRouter::go_on(uint64_t now_ms) {
 }
 
 void KeyRouter::carry_ended(const std::string& key, bool ok) {
-  std::list<Held> over;  // an answer may bring new operations
+  // Detach the operations first, because answering one may add new ones to `held_`.
+  std::list<Held> over;
   for (auto next = held_.begin(); next != held_.end();) {
     const auto at = next++;
     if (at->awaited == key) {

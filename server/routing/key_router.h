@@ -13,18 +13,19 @@
 
 namespace kindred {
 
-/// All operations of a worker's clients pass here on their way to the store. Names become full
-/// keys, and during a Regrouping operations wait until their keys have moved. One thread.
+/// Routes the operations of a worker's clients to the store. It translates key names to full keys,
+/// and during a key migration it delays operations until their keys have moved. This class is not
+/// thread-safe.
 class KeyRouter {
  public:
-  /// `ports` outlives the router.
+  /// `ports` must outlive the router.
   explicit KeyRouter(RoutePorts& ports) : ports_(ports), carrier_(ports, layout_) {}
 
   void set_cluster(const std::shared_ptr<const ClusterDocument>& cluster);
   const KeyLayout& layout() const { return layout_; }
   KeyCarrier& carrier() { return carrier_; }
 
-  /// True: there is nothing to do, and the caller sends the operation as it is.
+  /// Returns true if the operation needs no translation. The caller must then send it directly.
   bool lets_pass(const Operation& operation) {
     if (!layout_.is_plain() || operation.key.is_routed) {
       return false;
@@ -32,22 +33,24 @@ class KeyRouter {
     ++in_flight_;
     return true;
   }
-  /// Its key is a KeyLayout::client_key(). It waits no longer than `deadline_ms`.
+  /// Routes an operation whose key came from KeyLayout::client_key(). The operation fails if it is
+  /// still waiting for a migration at `deadline_ms`.
   void submit(ClientToken token, const Operation& operation, uint64_t deadline_ms);
-  /// The store has answered a client's operation.
+  /// Records that the store has answered a client's operation.
   void note_answer(ClientToken token) {
     --in_flight_;
     if (phase_ == Regrouping::Phase::kClosing) [[unlikely]] {
       sent_since_closing_.erase(token);
     }
   }
-  /// In kClosing: all that was sent before is answered.
+  /// Returns false if operations sent before the current kClosing phase are still in flight.
   bool is_drained() const {
     return phase_ != Regrouping::Phase::kClosing || in_flight_ == sent_since_closing_.size();
   }
 
   bool is_regrouping() const { return phase_ != Regrouping::Phase::kNone; }
-  /// While it is: once a turn, and some twenty times a second. Not within a step of a shard.
+  /// Advances a key migration. While one is in progress, call this once per event loop iteration
+  /// and at least about 20 times per second, but never during a shard step.
   void go_on(uint64_t now_ms);
 
  private:
@@ -55,8 +58,8 @@ class KeyRouter {
     ClientToken token = 0;
     uint64_t deadline_ms = 0;
     std::string name;
-    Operation operation;  // its key views `name`
-    std::string awaited;  // the full key
+    Operation operation;  // Its key points into `name`.
+    std::string awaited;  // The full key whose migration the operation is waiting for.
   };
 
   std::optional<std::string> awaited_by(const Operation& operation) const;
@@ -70,7 +73,7 @@ class KeyRouter {
   uint64_t since_epoch_ = 0;
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;
-  std::list<Held> held_;  // the oldest first
+  std::list<Held> held_;  // The delayed operations, oldest first.
 };
 
 }  // namespace kindred

@@ -9,17 +9,20 @@ namespace kindred {
 
 namespace {
 
+// How long to wait for members to be up and for hints and sweeps to finish. Other clients are not
+// blocked during this wait.
 constexpr uint64_t kQuietWaitMs =
-    10'000;  // for members, hints and sweeps; nobody else waits meanwhile
+    10'000;
 constexpr uint64_t kClosingMsMax = 3000;
 constexpr uint64_t kRestMs = 250;
 constexpr uint64_t kComplaintMs = 10'000;
-/// A request that ends while the first pass goes may leave a hint at a member that has answered.
+/// Two polls are needed, because a request that finishes during the first one may leave a hint on a
+/// member that has already answered.
 constexpr unsigned kQuietPasses = 2;
 
 constexpr std::string_view kNotQuiet =
-    "TRYAGAIN keys are moved only while all members are up, no hints wait and no flush is being "
-    "swept; nothing was changed";
+    "TRYAGAIN keys are moved only while all members are up, no hints are pending and no"
+    " flush cleanup is running; nothing was changed";
 
 bool is_quiet(const MembersState& members) {
   return members.all_answered && !members.any_behind && !members.any_writes;
@@ -59,12 +62,13 @@ void Regrouper::tick(uint64_t now_ms) {
     closes_until_ms_ = now_ms + kClosingMsMax;
     quiet_passes_ = 0;
     has_carried_ = false;
-    ports_.tell_operator("Moving keys to the places that their keyspaces give them");
+    ports_.tell_operator("Starting key migration after a keyspace change");
   }
   regrouping.phase == Regrouping::Phase::kClosing ? close(regrouping) : carry(regrouping);
 }
 
-/// No sweep may be left: what an earlier regrouping left behind may lie where keys are to go.
+/// Starts the migration once the cluster is quiescent. Sweeps must have finished, because stale
+/// records from an earlier migration may occupy the keys' new locations.
 void Regrouper::start_when_quiet() {
   const Stamp swept = ports_.document()->flush_stamp;
   ask_members([this, swept](const MembersState& members) {
@@ -77,7 +81,7 @@ void Regrouper::start_when_quiet() {
          wanted = request_->wanted](ClusterDocument* next) {
           return next->keyspaces == before && next->flush_stamp == swept
                      ? begin_regrouping(wanted, self, next)
-                     : "TRYAGAIN a flush or another change of keyspaces came in between";
+                     : "TRYAGAIN a flush or another keyspace change ran concurrently; retry the command";
         },
         [this](std::string_view error, uint64_t /*epoch*/) {
           is_waiting_ = false;
@@ -108,21 +112,22 @@ void Regrouper::carry(const Regrouping& regrouping) {
     is_waiting_ = false;
     has_carried_ = ok;
     if (ok) {
-      ports_.tell_operator("All keys are at their new places; " + std::to_string(keys) +
-                           " were left to move");
+      ports_.tell_operator("Key migration finished; " + std::to_string(keys) +
+                           " keys were moved by the final scan");
     } else {
       rests_until_ms_ = now_ms_ + kRestMs;
       if (now_ms_ >= complains_from_ms_) {
         complains_from_ms_ = now_ms_ + kComplaintMs;
         ports_.tell_operator(
-            "Moving keys is held up after " + std::to_string(keys) +
-            ": a quorum is missing, or the new owners are full; it is tried again");
+            "Key migration stalled after " + std::to_string(keys) +
+            " keys: a quorum is unavailable or the new replicas are out of space; retrying");
       }
     }
   });
 }
 
-/// So that DBSIZE is right when the answer comes, unless the store is large.
+/// Delays the reply until the old records have been swept, so that DBSIZE is accurate. On a large
+/// store, the deadline may pass first.
 void Regrouper::answer_when_swept() {
   if (ports_.document()->keyspaces == request_->before) {
     return answer(kNotQuiet);
@@ -143,7 +148,8 @@ void Regrouper::ask_members(std::function<void(const MembersState&)> then) {
                      });
 }
 
-/// One that fails is tried again, or was taken by another node.
+/// Proposes the next phase. After a failure, tick() retries unless another node has advanced the
+/// phase.
 void Regrouper::enter_phase(std::string (*edit)(uint64_t, ClusterDocument*), uint64_t since_epoch) {
   is_waiting_ = true;
   ports_.edit_document(

@@ -11,44 +11,48 @@
 
 namespace kindred {
 
-/// What the members say of themselves.
+/// A summary of the members' answers to a migration status poll.
 struct MembersState {
-  bool all_answered = false;  // those that are down too
-  bool any_behind = false;    // it has not the document yet
-  bool any_writes = false;    // hints wait, or requests from before the closing are under way
+  bool all_answered = false;  // False if any member is down or did not answer.
+  bool any_behind = false;  // Some member lacks the latest cluster configuration.
+  /// Some member has pending hints, or requests from before the closing phase.
+  bool any_writes = false;
   bool any_sweeps = false;
 };
 
-/// What a Regrouper can ask and make happen. Each `done` is called once, perhaps within the call.
+/// The interface through which a Regrouper reaches the cluster. Each `done` callback is called
+/// once, possibly synchronously.
 class RegrouperPorts {
  public:
   using Edit = std::function<std::string(ClusterDocument*)>;
 
   virtual ~RegrouperPorts() = default;
   virtual std::shared_ptr<const ClusterDocument> document() = 0;
-  /// `named` where it is up, else the same one of the others at every node.
+  /// Returns the node that should drive the migration: `named` if it is up, otherwise the live
+  /// member with the lowest ID.
   virtual NodeId driver_for(NodeId named) = 0;
   virtual void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) = 0;
   virtual void edit_document(Edit edit,
                              std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
-  /// KeyCarrier::carry_all().
+  /// See KeyCarrier::carry_all().
   virtual void carry_all(std::function<void(bool ok, uint64_t keys)> done) = 0;
   virtual void tell_operator(std::string_view text) = 0;
 };
 
-/// Takes a Regrouping through its phases (docs/design/together.md). Every node has one, so another
-/// goes on where the one that began has died. One thread.
+/// Drives a key migration through its phases (docs/design/together.md). Every node has an instance,
+/// so another node takes over if the initiator fails. This class is not thread-safe.
 class Regrouper {
  public:
   static constexpr uint64_t kTickMs = 10;
 
-  /// `ports` outlives it.
+  /// `ports` must outlive this object.
   Regrouper(NodeId self, RegrouperPorts& ports) : self_(self), ports_(ports) {}
 
-  /// Brings the keyspaces from what they are now to `wanted`. `done` gets an error line without
-  /// '-', or nothing once all keys are at their new places.
+  /// Changes the keyspaces to `wanted`. `done` receives an empty string once all keys have been
+  /// migrated, or an error reply without the leading '-'.
   void begin(Keyspaces wanted, std::function<void(std::string_view error)> done, uint64_t now_ms);
-  /// Every kTickMs while it is not idle; a new document may end that.
+  /// Advances the migration. Call this every kTickMs unless is_idle() is true. A new cluster
+  /// configuration can end the idle state.
   void tick(uint64_t now_ms);
   bool is_idle() { return !request_ && !ports_.document()->regrouping.is_under_way(); }
 
@@ -73,11 +77,11 @@ class Regrouper {
   RegrouperPorts& ports_;
   std::optional<Request> request_;
   uint64_t now_ms_ = 0;
-  bool is_waiting_ = false;  // for a port's answer
+  bool is_waiting_ = false;  // True while a callback from `ports_` is outstanding.
   uint64_t rests_until_ms_ = 0;
   uint64_t complains_from_ms_ = 0;
-  // Of the regrouping that it drives.
-  uint64_t driven_ = 0;  // its since_epoch
+  // The state of the migration that this node is driving.
+  uint64_t driven_ = 0;  // The migration's `since_epoch`.
   uint64_t closes_until_ms_ = 0;
   unsigned quiet_passes_ = 0;
   bool has_carried_ = false;

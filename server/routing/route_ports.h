@@ -5,21 +5,21 @@
 
 namespace kindred {
 
-/// Tokens from here on, below 2^56, are the router's own.
+/// Tokens from this value up to 2^56 are reserved for the router's own requests.
 inline constexpr ClientToken kFirstRouterToken = (ClientToken{1} << 56) - (ClientToken{1} << 38);
 
-/// What a KeyRouter can make happen.
+/// The interface through which a KeyRouter reaches the store and its clients.
 class RoutePorts {
  public:
   virtual ~RoutePorts() = default;
-  /// To the store, with full keys. The answer may come within the call.
+  /// Sends an operation with a full key to the store. The answer may arrive synchronously.
   virtual void send(ClientToken token, const Operation& operation) = 0;
   virtual void send_scan(ClientToken token, const ScanRequest& request) = 0;
-  /// A client's operation was not sent, and never will be.
+  /// Fails a client's operation without sending it.
   virtual void refuse(ClientToken token, Outcome&& outcome) = 0;
-  /// Runs `job` on another thread. An outcome without content answers the token afterwards.
+  /// Runs `job` on a background thread and then answers `token` with an empty outcome.
   virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
-  /// W as configured.
+  /// Returns the configured write quorum W.
   virtual uint8_t write_quorum() = 0;
 };
 

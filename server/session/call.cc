@@ -29,7 +29,8 @@ ReplyWriter& Call::reply() {
 }
 
 [[gnu::noinline]] void Call::error(std::string_view text) {
-  if (!session_.is_of_script()) {  // otherwise the receiver of the reply counts it
+  // Errors of an internal session are counted by whichever session receives the reply.
+  if (!session_.is_of_script()) {
     SessionStats& stats = hub().stats();
     stats.count_error(text);
     ++stats.of(spec().id).failed;
@@ -74,7 +75,7 @@ void Call::note_lookup(const Outcome& outcome) {
   ask(operation, 0);
 }
 
-/// A large value goes on in the memory that it was received into.
+/// A large value shares the buffer that it was received into, so it is not copied.
 void Call::send(const Operation& operation, uint32_t part) {
   session_.note_asked();
   if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {

@@ -15,10 +15,12 @@
 
 namespace kindred {
 
-/// One command on its way: what its handler, and later its renderer or task, sees. A handler does
-/// one of three things: it replies; it submits one operation with a renderer; it starts a task.
-/// When must_be_alone() found that something has to be waited for, it returns and is called
-/// again later, so it has no effect before. Made on the stack for the time of one entry.
+/// The context that is passed to a command's handler, and later to its renderer or task. A Call
+/// lives on the stack for the duration of one such callback.
+///
+/// A handler replies at once, submits one operation with a renderer, or starts a task. If
+/// must_be_alone() returns true, the handler must return without side effects, because it is called
+/// again later.
 class Call {
  public:
   Call(Session& session, uint32_t sequence, std::span<const std::string_view> args,
@@ -33,35 +35,36 @@ class Call {
   NodeService& service() { return session_.hub_.service(); }
   ReplySlot& slot() { return session_.slots_.at(sequence_); }
   const CommandSpec& spec() { return *slot().spec; }
-  /// Of a script the time when it began.
+  /// Returns the cluster time in Unix milliseconds. Inside a procedure, the time is frozen at the
+  /// procedure's start.
   uint64_t now_ms() {
     return session_.script_began_ms_ != 0 ? session_.script_began_ms_ : service().cluster_now_ms();
   }
 
-  /// The command's arguments, its name first; empty when an answer comes.
+  /// Returns the command name followed by its arguments. The span is empty in completion callbacks.
   std::span<const std::string_view> args() const { return args_; }
   std::string_view arg(size_t index) const { return args_[index]; }
   size_t arg_count() const { return args_.size(); }
-  /// Of the session's database.
+  /// Returns the id of the database that the session has selected.
   DatabaseId database_id() { return hub().layout().id_of(session_.database()); }
-  /// The key at that argument.
+  /// Returns the key named by argument `index`.
   KeyRef key(size_t index);
 
-  /// Where the reply goes; it is complete when this Call ends.
+  /// Returns the writer for the reply. The reply is finished when this Call is destroyed.
   ReplyWriter& reply();
-  /// An error reply: `text` begins with its prefix, without '-'.
+  /// Writes an error reply. `text` starts with the error prefix, without the leading '-'.
   void error(std::string_view text);
-  /// Ends the command without a word (CLIENT REPLY OFF, SHUTDOWN).
+  /// Completes the command without sending a reply, as for CLIENT REPLY OFF and SHUTDOWN.
   void no_reply();
-  /// Writes the error of an outcome that is not kOk and returns true.
+  /// If the outcome is a failure, writes the matching error reply and returns true.
   [[nodiscard]] bool failed(const Outcome& outcome);
-  /// Counts whether a command that reads found its key (keyspace_hits).
+  /// Updates keyspace_hits or keyspace_misses for a read command.
   void note_lookup(const Outcome& outcome);
 
-  /// An operation on the key at that argument.
+  /// Builds an operation on the key named by argument `key_index`.
   Operation operation(OpKind kind, size_t key_index = 1);
-  /// One that asks for a StringChange, or one of its alternatives, of the key at the first
-  /// argument.
+  /// Builds an operation that applies `change` to the key in argument 1. `change` is a StringChange
+  /// or one of that variant's alternatives.
   template <typename Change>
   Operation modification(Change change) {
     Operation packed = operation(OpKind::kModify);
@@ -69,7 +72,8 @@ class Call {
     return packed;
   }
 
-  /// Asks the node, which keeps the order of a connection's operations within each partition.
+  /// Submits the operation, and calls `render` with its outcome. The node preserves the order of a
+  /// connection's operations within each partition.
   void submit(const Operation& operation, OutcomeRenderer render);
   void start(std::unique_ptr<Task> task);
   /// Returns true, and stalls the command, while earlier commands are in flight. Commands that take
@@ -77,23 +81,27 @@ class Call {
   [[nodiscard]] bool must_be_alone();
   bool stalled() const { return stalled_; }
 
-  /// `is_last_write`: if it writes, WAIT is about it.
+  /// Submits an operation whose outcome is reported with the number `part`. If it is a write and
+  /// `is_last_write` is set, a later WAIT refers to it.
   void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
-  /// Of a question of this command. Its part lies in the lowest bits.
+  /// Returns the token for one of this command's requests. `part` occupies the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }
-  /// Answered by number_done() when the others have had their turn.
+  /// Yields to other clients. The task's number_done() is called in the next event loop iteration.
   void wait_turn() { session_.wake_task(sequence_); }
   uint32_t sequence() const { return sequence_; }
-  /// Returns false for the commands of scripts and procedures.
+  /// Returns whether the command may wait for a background job. That is true for a client's own
+  /// commands, but false for commands that Lua calls or that run non-atomically in an internal
+  /// session.
   bool may_wait() {
     return !session_.is_of_script() || (session_.is_in_procedure() && !session_.is_of_lua());
   }
-  /// NodeService::run_aside(); only where may_wait().
+  /// Runs `job` on a background thread and then calls the task's number_done(). Requires
+  /// may_wait().
   void run_aside(std::function<void()> job) {
     session_.note_asked();
     service().run_aside(token(0), std::move(job));
   }
-  /// Asks by a call of the service, given as ask(service, token).
+  /// Calls `ask(service, token)`, which must make one asynchronous NodeService request.
   template <typename Ask>
   void ask_service(Ask ask) {
     session_.note_asked();

@@ -6,7 +6,7 @@
 namespace kindred {
 
 namespace {
-/// A name is held twice, each time in a tree's node, with a list of who listens.
+/// Each name is stored in two tree nodes, one of which also holds the subscriber list.
 size_t memory_of(std::string_view name) {
   constexpr size_t kAroundNames = 224;
   return 2 * name.size() + kAroundNames;

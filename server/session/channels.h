@@ -13,27 +13,27 @@
 
 namespace kindred {
 
-/// What may be listened to. Patterns match channels; shard channels are a world of their own.
+/// The kinds of pub/sub subscription. Patterns match ordinary channels only, not shard channels.
 enum class ListenKind : uint8_t { kChannel, kPattern, kShardChannel, kCount };
 
-/// A message to those who listen, on its way through the nodes of the cluster.
+/// A pub/sub message that is being delivered to subscribers across the cluster.
 struct Publication {
   bool to_shard_channel = false;
   std::string_view channel;
   std::string_view message;
 };
 
-/// What one connection listens to.
+/// The channels and patterns that one connection subscribes to.
 class ListenedNames {
  public:
   using Names = std::set<std::string, std::less<>>;
 
   const Names& of(ListenKind kind) const { return names_[static_cast<size_t>(kind)]; }
-  /// False where it was so already.
+  /// add() and remove() return false if they changed nothing.
   bool add(ListenKind kind, std::string_view name);
   bool remove(ListenKind kind, std::string_view name);
   bool empty() const;
-  /// What the names take here and in Channels, about.
+  /// Estimates the memory that the subscriptions use here and in Channels.
   size_t memory_bytes() const { return memory_bytes_; }
 
  private:
@@ -41,15 +41,16 @@ class ListenedNames {
   size_t memory_bytes_ = 0;
 };
 
-/// Who of a worker's connections listens to what. One thread, the worker's.
+/// Maps channels and patterns to the subscribed connections of one worker. Only that worker's
+/// thread may use it.
 class Channels {
  public:
   void add(ListenKind kind, std::string_view name, SessionId listener);
   void remove(ListenKind kind, std::string_view name, SessionId listener);
 
-  /// Those who listen to exactly that name; null: nobody.
+  /// Returns the subscribers of exactly this name, or null if there are none.
   const std::vector<SessionId>* listeners(ListenKind kind, std::string_view name) const;
-  /// Calls visit(name, listeners) for each name that somebody listens to.
+  /// Calls `visit(name, listeners)` for each name that has subscribers.
   template <typename Visit>
   void for_each(ListenKind kind, Visit visit) const {
     for (const auto& [name, listeners] : of(kind)) {
@@ -57,7 +58,7 @@ class Channels {
     }
   }
   size_t count(ListenKind kind) const { return of(kind).size(); }
-  /// A hash of each name that somebody listens to, in order.
+  /// Returns the sorted hashes of all names that have subscribers.
   std::vector<uint64_t> name_hashes(ListenKind kind) const;
 
  private:

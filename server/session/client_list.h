@@ -6,7 +6,7 @@
 
 namespace kindred {
 
-/// One line of CLIENT LIST, with Redis's fields and no line end.
+/// Formats one line of CLIENT LIST with Redis's fields, without a trailing newline.
 [[nodiscard]] std::string client_line(const Session& session, uint64_t now_ms);
 
 }  // namespace kindred

@@ -10,25 +10,25 @@
 
 namespace kindred {
 
-/// What the buffers of a node's clients take together, and how large the largest are, so that each
-/// worker can tell whether it is one of its own clients that has to go. Any thread.
+/// Tracks the total buffer memory of a node's clients and the size class of the largest ones. Each
+/// worker uses this to decide whether to evict one of its own clients. Thread-safe.
 class ClientMemory {
  public:
-  /// What one client counts for.
+  /// One client's contribution to the total.
   struct Share {
     size_t bytes = 0;
     bool evictable = false;
     friend bool operator==(const Share&, const Share&) = default;
   };
 
-  /// Clients of a size class differ by a factor of two at most; all small ones are of class 1, and
-  /// nobody is of class 0.
+  /// Returns a client's size class. All clients below 32 KB are in class 1, and each further class
+  /// covers a factor of two. Class 0 is unused.
   static size_t size_class(size_t bytes) {
     constexpr size_t kSmallBytes = 32 * 1024;
     return std::min<size_t>(1 + std::bit_width(bytes / kSmallBytes), kClasses - 1);
   }
 
-  /// A client's share has changed; none before its first one and after its end.
+  /// Replaces a client's contribution. A new or closed client is represented by an empty Share.
   void change(const Share& before, const Share& now) {
     bytes_.fetch_add(now.bytes - before.bytes, std::memory_order_relaxed);
     if (before.evictable) {
@@ -39,7 +39,7 @@ class ClientMemory {
     }
   }
   size_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
-  /// Of the clients that may be let go; 0: there are none.
+  /// Returns the largest size class among evictable clients, or 0 if there are none.
   size_t largest_class() const {
     for (size_t i = kClasses - 1; i > 0; --i) {
       if (clients_[i].load(std::memory_order_relaxed) != 0) {
@@ -48,14 +48,16 @@ class ClientMemory {
     }
     return 0;
   }
-  /// Held by the worker that lets clients go, so that two don't for the same bytes.
+  /// A worker holds this mutex while it evicts clients, so that two workers do not both evict for
+  /// the same excess.
   std::mutex& eviction() { return eviction_; }
 
  private:
   static constexpr size_t kClasses = 32;
 
   std::atomic<size_t> bytes_{0};
-  std::array<std::atomic<uint32_t>, kClasses> clients_{};  // by size class
+  /// The number of evictable clients in each size class.
+  std::array<std::atomic<uint32_t>, kClasses> clients_{};
   std::mutex eviction_;
 };
 

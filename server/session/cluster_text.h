@@ -8,20 +8,22 @@
 
 namespace kindred {
 
-/// 16 hexadecimal digits.
+/// Formats a number as 16 hexadecimal digits.
 [[nodiscard]] std::string hex(uint64_t number);
 
-/// 40 hexadecimal digits, as Redis names its nodes; the 64-bit id is their end.
+/// Formats a node id as a Redis Cluster node name: 40 hexadecimal digits, padded with leading
+/// zeros.
 [[nodiscard]] std::string node_name_hex(NodeId id);
 
-/// Slots first..last of one holder, both included.
+/// An inclusive range of hash slots and the node that serves it.
 struct HeldRange {
   NodeId holder = 0;
   uint16_t first = 0;
   uint16_t last = 0;
 };
 
-/// The slots that have a live holder, in order; neighbours of one holder are one range.
+/// Returns the slot ranges that have a live replica, in ascending order. Adjacent ranges of the
+/// same node are merged.
 [[nodiscard]] std::vector<HeldRange> held_ranges(const Ring& ring,
                                                  const std::vector<NodeId>& first_live_holders);
 

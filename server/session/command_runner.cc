@@ -18,7 +18,8 @@ namespace kindred {
 namespace {
 
 constexpr auto kProcedureTimeSlice = std::chrono::milliseconds(1);
-/// A longer wait for a key is taken to be a wait for its lock, and does not make a script busy.
+/// A wait for a key that lasts this long is assumed to be a lock wait, and does not count towards
+/// busy-reply-threshold.
 constexpr uint64_t kLockWaitMsMin = 50;
 constexpr uint64_t kVerdictIntervalMs = 100;
 /// A script is aborted if its client's node does not answer for this long.
@@ -38,8 +39,8 @@ std::string_view denial_text(Denial denial) {
   }
 }
 
-/// Counting the subscribers keeps the keys locked for a round trip, and most scripts discard the
-/// count.
+/// Returns whether the script discards the result of this PUBLISH. Most scripts do, and counting
+/// the subscribers would keep the keys locked for a round trip.
 bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
   return is_call_statement(
       script.script != nullptr ? script.script->code() : script.library->code(), lua.call_line(),
@@ -199,7 +200,7 @@ void CommandRunner::take_reply() {
   count_call(spec.id, session_->reply());
   lua_->answer(session_->reply());
   if (keys_.written_bytes() > kScriptWriteBytesMax) {
-    lua_->abort("the script changes its keys too often, or by too much");
+    lua_->abort("the script writes too much data (over 256 MB)");
   }
 }
 
@@ -355,8 +356,8 @@ void CommandRunner::start_cluster_call(const CommandSpec& spec) {
   }
 }
 
-/// The command starts in the next turn, because it may call the shard. Returns false if the
-/// procedure has to wait for its keys first.
+/// Defers the command to the next event loop iteration, because it may call into the shard. Returns
+/// false if the procedure has to wait for its keys first.
 bool CommandRunner::schedule_cluster_call() {
   if (!keys_.refresh_overlay()) {
     return false;
@@ -384,7 +385,7 @@ void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
   if (bytes <= kTraceBytesMax) {
     trace_.push_back({&spec, database, is_denied, {args.begin(), args.end()}});
   } else if (is_message) {
-    lua_->abort("the script publishes too much");
+    lua_->abort("the script publishes too much data (over 16 MB)");
   } else {
     result_.is_trace_complete = false;
   }

@@ -13,17 +13,17 @@ namespace kindred {
 
 class ScriptRunner;
 
-inline constexpr std::string_view kScriptClientGone = "the script's client is gone";
+inline constexpr std::string_view kScriptClientGone = "the script's client has disconnected";
 
 /// Runs the commands and scripts of a ProcedureRequest in order and collects their replies. It runs
 /// atomically at a leader, or command by command at the client's node.
 class CommandRunner {
  public:
   enum class Progress : uint8_t {
-    kEnded,         // see result()
-    kWaitsForKeys,  // ProcedureKeys is loading a key
-    kSuspended,     // `wake` will be called once
-    kLacksRunner,   // all Lua runners or internal sessions of the worker are in use
+    kEnded,  // The run has ended, and result() is valid.
+    kWaitsForKeys,  // ProcedureKeys is loading a key.
+    kSuspended,  // The runner will call `wake` once when it can continue.
+    kLacksRunner,  // All Lua runners or internal sessions of the worker are in use.
   };
 
   /// Without a `client`, the commands work on keys(). With one, they are ordinary requests in that
@@ -44,16 +44,16 @@ class CommandRunner {
   uint64_t request_id() const { return request_.id; }
   /// Returns 0 if no script is running.
   uint64_t running_ms() const;
-  /// Whether it has exceeded busy-reply-threshold.
+  /// Returns whether the script has exceeded busy-reply-threshold.
   bool is_busy() const;
   bool is_function() const { return !command().script->function.empty(); }
-  /// Its name and command, as FUNCTION STATS replies them.
+  /// Returns the function's name and command, encoded for FUNCTION STATS.
   std::string describe() const;
-  /// Returns false if others may already have seen its writes.
+  /// Aborts the script. Returns false instead if other clients may already have seen its writes.
   [[nodiscard]] bool kill();
-  /// Takes the result of ScriptCaller::abort_reason().
+  /// Receives the result of ScriptCaller::abort_reason(), and aborts the script unless it is empty.
   void take_verdict(std::string_view abort_reason);
-  /// Asks the client's node for a verdict, at most ten times a second.
+  /// Asks the client's node whether to abort the script, at most ten times a second.
   void request_verdict();
 
  private:
@@ -85,18 +85,20 @@ class CommandRunner {
   ProcedureResult result_;
   KeyAccess keys_;
   std::unique_ptr<ScriptSession> session_;
-  const CommandSpec* pending_ = nullptr;  // the command that runs on the session
-  std::shared_ptr<bool> alive_;           // jobs of the next turn hold weak references
-  bool is_cluster_call_due_ = false;      // `pending_` has yet to start
+  const CommandSpec* pending_ = nullptr;  // The command that is running on `session_`.
+  /// Deferred jobs hold a weak reference to this to detect that the runner was destroyed.
+  std::shared_ptr<bool> alive_;
+  bool is_cluster_call_due_ = false;  // Whether `pending_` has yet to start.
   bool is_yielding_ = false;
   size_t reply_bytes_ = 0;
   size_t trace_bytes_ = 0;
   size_t published_bytes_ = 0;
 
-  ScriptRunner* lua_ = nullptr;  // set while a script runs
+  ScriptRunner* lua_ = nullptr;  // Null unless a script is running.
   std::vector<TracedCommand> trace_;
-  uint64_t began_ms_ = 0;    // these four are monotonic times
-  uint64_t blocked_ms_ = 0;  // 0 unless it waits for a key
+  /// The script's start time. This and the next three fields use the monotonic clock.
+  uint64_t began_ms_ = 0;
+  uint64_t blocked_ms_ = 0;  // When the current wait for a key began, or 0.
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
   bool has_visible_writes_ = false;

@@ -8,9 +8,9 @@
 // The properties of commands that decide how they run as procedures (docs/design/transactions.md).
 namespace kindred {
 
-/// SCAN, KEYS, DBSIZE and RANDOMKEY.
+/// Returns true for SCAN, KEYS, DBSIZE and RANDOMKEY.
 bool reads_whole_store(const CommandSpec& spec);
-/// FLUSHALL, FLUSHDB and SWAPDB.
+/// Returns true for FLUSHALL, FLUSHDB and SWAPDB.
 bool changes_whole_store(const CommandSpec& spec);
 /// Whether the command may use keys that the command table does not find among its arguments.
 bool computes_keys(const CommandSpec& spec);

@@ -20,7 +20,7 @@ bool has_letter_at(std::string_view text, size_t index) {
 
 void CommonPrefix::add(uint8_t database, std::string_view name) {
   if (name.empty()) {
-    return;  // libraries pass an empty name to their scripts for an unused key
+    return;  // Libraries pass an empty name to their scripts for an unused key.
   }
   if (!database_) {
     database_ = database;

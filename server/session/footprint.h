@@ -12,13 +12,14 @@
 
 namespace kindred {
 
-/// Describes where the keys of one or more commands lie.
+/// Describes which partitions the keys of one or more commands belong to.
 struct Footprint {
-  /// A key of the partition that is named most often. It views the command's argument.
+  /// A key in the partition that has the most keys. The name points into the command's arguments.
   KeyRef home;
-  size_t keys = 0;  // a key counts each time that it is named
+  size_t keys = 0;  // The number of keys, including duplicates.
   size_t home_keys = 0;
-  boost::container::small_flat_map<uint16_t, size_t, 4> partitions;  // with their numbers of keys
+  /// The number of keys in each partition.
+  boost::container::small_flat_map<uint16_t, size_t, 4> partitions;
 
   bool is_one_partition() const { return partitions.size() == 1; }
   bool spans_partitions() const { return partitions.size() > 1; }
@@ -26,7 +27,8 @@ struct Footprint {
   void add(const KeyLayout& layout, uint8_t database, std::string_view name) {
     const KeyRef key = layout.client_key(database, name);
     ++keys;
-    // A keyspace with its own N may have a single replica, which should not hold the decision.
+    // Prefer an ordinary partition as the home. A keyspace with its own replication factor may have
+    // a single replica, which is a poor place for the commit decision.
     const auto rank = [&](const KeyRef& of, size_t count) {
       return std::pair(of.partition < layout.partitions().slot_partitions(), count);
     };

@@ -15,7 +15,7 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
                 [](int, std::string_view) {});
 }
 
-/// Clients' tasks use the scripts' state, which in turn uses the internal sessions.
+/// Destruction order matters: client sessions use `scripts_`, which uses the internal sessions.
 SessionHub::~SessionHub() {
   for (Place& place : places_) {
     if (place.session != nullptr && !place.session->is_of_script()) {
@@ -85,7 +85,7 @@ void SessionHub::close(SessionId id) {
   if (session == nullptr) {
     return;
   }
-  require(session->depth_ == 0, "a session is closed only between its steps");
+  require(session->depth_ == 0, "a session must not be closed from within its own handler");
   --open_count_;
   session->stop_listening();
   tracking_.note_closed(*session);
@@ -102,7 +102,7 @@ void SessionHub::close(SessionId id) {
   release_if_over(*session);
 }
 
-/// Also of a client that is gone, as long as it has something to finish.
+/// Unlike find(), this also returns a closed session that still has work to finish.
 Session* SessionHub::find_running(SessionId id) {
   Place& place = places_[id.index];
   const bool runs = place.session != nullptr && place.generation == id.generation &&
@@ -122,7 +122,8 @@ void SessionHub::release_if_over(Session& session) {
   }
 }
 
-/// Only once nothing is asked for any more, so that no late answer can find another session.
+/// Destroys a session. It must have no outstanding requests, or a late response could reach the
+/// session that reuses its index.
 [[gnu::noinline]] void SessionHub::release(SessionId id) {
   Place& place = places_[id.index];
   place.session.reset();
@@ -131,10 +132,10 @@ void SessionHub::release_if_over(Session& session) {
 }
 
 Session* SessionHub::awaiting(const TokenParts& token) {
-  require(token.session.index < places_.size(), "an answer's token is one that was given");
+  require(token.session.index < places_.size(), "a response must carry a token that was issued");
   Place& place = places_[token.session.index];
   require(place.session != nullptr && place.generation == token.session.generation,
-          "a session stays until all its questions are answered");
+          "a session must outlive its outstanding requests");
   Session& session = *place.session;
   --session.asked_;
   --asked_;
@@ -201,7 +202,7 @@ void SessionHub::show_to_monitors(std::string line) {
 void SessionHub::show(std::string_view line) {
   for (const SessionId id : monitors_) {
     Session* const session = find(id);
-    require(session != nullptr, "who is gone monitors no more");
+    require(session != nullptr, "a closed session must not be registered as a monitor");
     session->push([&](ReplyWriter& writer) { writer.simple_string(line); });
   }
 }
@@ -280,7 +281,7 @@ void SessionHub::wait_for_room(Session& session) {
   }
 }
 
-/// In the order in which they came, each for as long as there is room.
+/// Resumes queued sessions in arrival order until the limit on operations in flight is reached.
 void SessionHub::admit_waiting() {
   while (!waiting_.empty() && asked_ < settings_.operations_max) {
     Session* session = find_running(waiting_.front());
@@ -346,7 +347,7 @@ void SessionHub::begin_turn() {
 }
 
 void SessionHub::resume() {
-  // Sessions that stall again while this runs wait for the next turn.
+  // Sessions that stall again during this loop wait for the next event loop iteration.
   std::swap(to_resume_, resuming_);
   for (const SessionId id : resuming_) {
     if (Session* session = find_running(id)) {

@@ -29,75 +29,80 @@
 
 namespace kindred {
 
-/// All sessions of one worker: opens and closes them, takes the service's answers to them. Once a
-/// loop turn, after reads and answers, the driver calls resume() and then looks at take_changed():
-/// sends output(), closes what wants_close(), starts and stops reading by wants_read().
-/// One thread, the worker's.
+/// Owns all sessions of one worker and routes the NodeService's responses to them. Only the
+/// worker's thread may use it.
+///
+/// In each event loop iteration, the worker handles socket reads and responses and then calls
+/// resume(). For each session in take_changed(), it sends output(), closes the connection if
+/// wants_close(), and starts or stops reading according to wants_read().
 class SessionHub final : public ServiceClient, private RoutePorts {
  public:
   /// `settings` and `counters` outlive the hub; the hubs of a node share `counters`.
   SessionHub(SessionSettings& settings, SharedCounters& counters, uint64_t prng_seed);
   ~SessionHub() override;
 
-  /// Before the first session; `service` outlives the hub's use. (Service and client know each
-  /// other, so one of them comes second.)
+  /// Must be called before the first session opens. The service is not a constructor argument
+  /// because it refers back to the hub. `service` must stay valid while the hub is in use.
   void attach(NodeService& service) { service_ = &service; }
 
-  /// Refusals are recorded there from now on, together with other hubs'.
+  /// Sets the ACL log, which all hubs of a node share.
   void share_access_log(std::shared_ptr<AccessLog> log) { access_log_ = std::move(log); }
-  /// What the node's hubs know together, and where redis.log() goes.
+  /// Sets the node-wide script and library stores, and the destination of redis.log().
   void share_scripts(std::shared_ptr<ScriptStore> store, std::shared_ptr<LibraryStore> libraries,
                      ScriptEngine::Log log);
-  /// Sessions go by these users from now on; see Session::update_user(). Between sessions' steps,
-  /// or from within one.
+  /// Replaces the ACL users and calls Session::update_user() on every session. It is safe to call
+  /// this from within a command handler.
   void set_users(std::shared_ptr<const Users> users, bool end_changed = false);
 
-  /// A new connection. nullptr where no more fit (kSessionsMax). The session lives until close().
+  /// Opens a session for a new connection, which is valid until close(). Returns null if
+  /// kSessionsMax sessions exist already.
   [[nodiscard]] Session* open(std::string peer_address, std::string local_address,
                               int file_descriptor);
-  /// Null once closed.
+  /// Returns the session, or null if it has been closed.
   [[nodiscard]] Session* find(SessionId id);
-  /// The client is gone. A transaction or a write of several stages that has begun runs to its end;
-  /// other answers are dropped when they come.
+  /// Closes the session of a disconnected client. A transaction or multi-stage write that has
+  /// started still runs to completion. Responses to other commands are dropped when they arrive.
   void close(SessionId id);
 
-  /// The node stops: commands on keys and EXEC are refused from now on.
+  /// Begins shutdown. Key commands and EXEC are rejected from now on.
   void start_stop();
   bool is_stopping() const { return is_stopping_; }
-  /// Whether something runs that would be left half done; see close().
+  /// Returns whether any transaction or multi-stage write is still running.
   bool any_unfinished();
-  /// Grows with each answer of the service, so that waiting can be told from standing still.
+  /// Returns the number of responses received from the service, so that callers can detect a lack
+  /// of progress.
   uint64_t answers() const { return answers_; }
 
-  /// Sessions that are held back are to be looked at again after so many milliseconds; 0: there are
-  /// none. end_holds() then lets go of those whose time is over.
+  /// Returns the milliseconds until the next failed-login delay expires, or 0 if no session is
+  /// delayed. Call end_holds() at that time to resume the sessions that are due.
   uint64_t held_for_ms();
   void end_holds();
-  /// When a client that waits for a key is to be looked at next, by mono_ms(); call
-  /// look_at_waits() then.
+  /// Returns the earliest timer of any blocked client, in monotonic milliseconds. Call
+  /// look_at_waits() at that time.
   std::optional<uint64_t> next_wait_ms() const;
   void look_at_waits();
-  /// Nodes came or went, or partitions moved: who waits says so again where keys are served now.
+  /// Makes blocked clients register again with the nodes that now serve their keys. Call this after
+  /// membership or partition ownership changes.
   void renew_waits();
   size_t waiting_clients() const { return wait_times_.size(); }
-  /// False where the client of that id is another hub's, or waits for no key.
+  /// Unblocks a client. Returns false if it belongs to another hub or is not blocked.
   bool end_wait_of(uint64_t client_id, WaitEnd end);
-  /// Sessions with a limit of time, or with memory to give back, are to be looked after once a
-  /// second.
+  /// Returns whether any session has a time limit to check or memory to release. If so, call
+  /// look_after_sessions() once a second.
   bool any_watched() const { return !watched_.empty(); }
   void look_after_sessions();
-  /// Sessions that have had their turn go on when the sockets have been looked at again: then call
-  /// begin_turn().
+  /// Returns whether any session or job has yielded. If so, call begin_turn() after polling the
+  /// sockets again.
   bool any_yields() const { return !yielding_.empty() || !turns_.empty() || !jobs_.empty(); }
   void begin_turn();
-  /// Brings what the session's buffers take into the node's sum. After its output was sent.
+  /// Updates the session's share of the node's client memory. Call this after sending its output.
   void count_memory(Session& session);
-  /// Lets go of the largest clients where all clients' buffers are over their limit together.
+  /// Disconnects the largest clients if total client memory exceeds maxmemory-clients.
   void evict_clients();
-  /// Goes on with sessions whose wait has ended, and tells what has changed.
+  /// Resumes sessions that are no longer stalled, and publishes the collected key changes.
   void resume();
-  /// Sessions with output, or whose wants_read() or wants_close() may have changed, since the last
-  /// call. `ids` is replaced; its memory is used again.
+  /// Replaces `ids` with the sessions that have new output, or whose wants_read() or wants_close()
+  /// may have changed, since the last call.
   void take_changed(std::vector<SessionId>* ids);
 
   size_t session_count() const { return open_count_; }
@@ -114,23 +119,25 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     }
   }
 
-  /// CLIENT PAUSE: commands wait for so long, or longer if they do already.
+  /// Implements CLIENT PAUSE. An existing pause is never shortened.
   void pause(uint64_t for_ms, bool only_writes);
   void end_pause();
   bool is_paused() const { return pause_ends_ms_ != 0; }
   bool pauses_only_writes() const { return pauses_only_writes_; }
-  /// The session goes on when the pause has ended.
+  /// Registers the session to be resumed when the pause ends.
   void wait_for_pause_end(Session& session);
 
-  /// Tells those of this worker's clients who listen; how many.
+  /// Delivers a message to this worker's subscribers and returns their number.
   size_t publish(const Publication& publication);
-  /// This worker's part of the answer; of kState what its sessions have to do with.
+  /// Returns this worker's contribution to a cluster-wide query. For kState, it covers only the
+  /// state of the sessions.
   Tally answer(const Question& question);
-  /// Changes made anywhere: publishes the events, and has caches drop the keys.
+  /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
+  /// invalidates the keys in client-side caches.
   void hear(const Changes& changes, bool with_keys);
-  /// What is told at the next resume().
+  /// Returns the key changes that the next resume() will publish.
   Changes& gathered_changes() { return notifications_.gathered(); }
-  /// Shows a command, taken by any worker, to this worker's clients that MONITOR.
+  /// Sends a line, which may come from any worker, to this worker's MONITOR clients.
   void show(std::string_view line);
 
   void operation_done(ClientToken token, Outcome&& outcome) override;
@@ -142,22 +149,24 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void ring_figures_done(ClientToken token, RingFigures&& figures) override;
   void wake(ClientToken token) override;
 
-  // --- what sessions see ---
+  // --- Interface for sessions ---
 
   NodeService& service() { return *service_; }
-  /// As of the last refresh(); null before the node is in a cluster.
+  /// Returns the cluster configuration as of the last refresh(), or null if the node has not joined
+  /// a cluster.
   const ClusterDocument* cluster() const { return cluster_.get(); }
-  /// How often refresh() has found another one.
+  /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t document_changes() const { return document_changes_; }
-  /// Which partition a key is of, by the document as this hub knows it.
+  /// Returns the mapping from keys to partitions under this hub's cluster configuration.
   const KeyPartitions& partitions() const { return layout().partitions(); }
   const KeyLayout& layout() const { return router_.layout(); }
   KeyRouter& router() { return router_; }
   Tracking& tracking() { return tracking_; }
-  /// What holds for a client's key; null where no keyspace does. Good until the next refresh().
+  /// Returns the keyspace settings that apply to a key, or null if no keyspace matches. The pointer
+  /// is valid until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
   bool ready() const { return ready_; }
-  /// Null before the node is in a cluster.
+  /// Returns the codec for causal contexts, or null if the node has not joined a cluster.
   ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
   const Users& users() const { return *users_; }
   std::shared_ptr<const Users> shared_users() const { return users_; }
@@ -167,36 +176,40 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void note_watched(Session& session) { watched_.push_back(session.id()); }
   void note_yields(Session& session) { yielding_.push_back(session.id()); }
   uint64_t random() { return random_(); }
-  /// The session's waiter has something to do at that time, by mono_ms(), at the latest; 0: it
-  /// waits no more.
+  /// Sets a blocked session's timer to the monotonic time `at_ms`. A value of 0 marks the session
+  /// as no longer blocked.
   void await_time(Session& session, uint64_t at_ms);
-  /// Who begins to wait now: a number that grows with the cluster's clock, no two the same.
+  /// Returns a ticket that orders blocked clients by arrival. Tickets follow the cluster clock and
+  /// strictly increase on this worker.
   uint64_t take_turn();
-  /// Looks at the service's cluster and readiness again: once before each batch.
+  /// Reloads the cluster configuration, readiness and time from the service. Sessions call this
+  /// before each batch of commands.
   void refresh();
-  /// Brings the stats' rates up to now.
+  /// Updates the per-second rates in the statistics.
   void sample_rates();
   /// The service's cluster clock at the last refresh().
   uint64_t now_ms() const { return now_ms_; }
   void note_changed(Session& session);
   void note_stall_ended(Session& session);
-  /// As many operations are in flight as may be, or others wait already: commands on keys wait, by
-  /// wait_for_room(), for their turn. Their time to be answered runs only from then on.
+  /// Returns whether the session must queue with wait_for_room(), because the limit on operations
+  /// in flight is reached or other sessions are queued already. Time in this queue does not count
+  /// towards the request timeout.
   bool is_full_for(const Session& session) const {
     return asked_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
   }
   void wait_for_room(Session& session);
-  /// Brings near the keys of the requests that it has parsed.
+  /// Prefetches the keys of the session's parsed requests into the CPU cache.
   void prefetch_keys_of(const Session& session);
   void note_asked() { ++asked_; }
-  /// Answers a task's question by number_done() when it is that one's turn again. It takes no room.
+  /// Calls number_done() for `token` in the next event loop iteration. This does not count towards
+  /// the limit on operations in flight.
   void answer_next_turn(ClientToken token) { turns_.push_back(token); }
   void run_next_turn(std::function<void()> job) { jobs_.push_back(std::move(job)); }
   /// Opens a session without a connection, for a ScriptSession. Returns null if no more fit.
   [[nodiscard]] Session* open_internal() { return add_session({}); }
   void close_internal(Session& session);
   WorkerScripts& scripts() { return *scripts_; }
-  /// Asks the node for an operation of a command. Its keys are KeyLayout::client_key()s.
+  /// Submits a command's operation to the node. Its key must come from KeyLayout::client_key().
   void submit(ClientToken token, const CommandSpec& spec, const Operation& operation) {
     if (wanted_changes() == 0 && router_.lets_pass(operation)) [[likely]] {
       service_->submit(token, operation);
@@ -204,7 +217,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
       submit_noted(token, spec, operation);
     }
   }
-  /// See kWantChangedKeys.
+  /// Returns a bit mask of the key changes that any node needs to be notified of. See
+  /// kWantChangedKeys.
   uint32_t wanted_changes() const {
     return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
   }
@@ -212,15 +226,15 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   bool is_met_by_reads(const Operation& write) const;
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
-  /// Gives the command its id.
+  /// Assigns an id to the command and adds it to the slow log.
   void note_slow(SlowCommand command);
   Channels& channels() { return channels_; }
-  /// Whether any client of the node MONITORs.
+  /// Returns whether any client of this node is running MONITOR.
   bool is_monitored() const { return counters_.monitors.load(std::memory_order_relaxed) != 0; }
   void add_monitor(SessionId id);
   void remove_monitor(SessionId id);
   void show_to_monitors(std::string line);
-  /// Of the calls counted since the last time.
+  /// Divides `nanoseconds` evenly among the commands counted since the previous call.
   void share_out_time(uint64_t nanoseconds);
 
  private:
@@ -261,25 +275,29 @@ class SessionHub final : public ServiceClient, private RoutePorts {
 
   std::shared_ptr<const Users> users_ = std::make_shared<const Users>();
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
-  std::multimap<uint64_t, SessionId> held_;  // by when it ends
+  /// Sessions delayed after a failed login, ordered by the end of the delay.
+  std::multimap<uint64_t, SessionId> held_;
   WaitTimes wait_times_;
   uint64_t last_turn_ = 0;
   std::vector<SessionId> watched_;
   std::vector<SessionId> yielding_;
 
-  std::unique_ptr<WorkerScripts> scripts_;   // sessions use it up to their end
-  std::vector<ClientToken> turns_;           // those that wait for the next one
-  std::vector<std::function<void()>> jobs_;  // for the next turn
+  std::unique_ptr<WorkerScripts> scripts_;  // Sessions use this until they are destroyed.
+  std::vector<ClientToken> turns_;  // Tasks to wake in the next event loop iteration.
+  std::vector<std::function<void()>> jobs_;  // Jobs to run in the next event loop iteration.
   std::vector<Place> places_;
-  std::deque<uint32_t> free_places_;  // used again oldest first
+  std::deque<uint32_t> free_places_;  // Unused session indexes, reused oldest first.
   size_t open_count_ = 0;
-  size_t asked_ = 0;  // questions of all sessions not yet answered
+  size_t asked_ = 0;  // The number of outstanding service requests of all sessions.
   uint64_t answers_ = 0;
   bool is_stopping_ = false;
-  std::deque<SessionId> waiting_;      // for room, the longest first
-  const Session* admitted_ = nullptr;  // the first of them, while it goes on
+  /// The FIFO queue of sessions that wait for the number of operations in flight to drop.
+  std::deque<SessionId> waiting_;
+  /// The session from `waiting_` that is currently being resumed.
+  const Session* admitted_ = nullptr;
   SlowLog slow_log_;
-  uint64_t pause_ends_ms_ = 0;  // by mono_ms(); 0: there is no pause
+  /// The monotonic time at which CLIENT PAUSE ends, or 0 if not paused.
+  uint64_t pause_ends_ms_ = 0;
   bool pauses_only_writes_ = false;
   std::vector<SessionId> paused_;
   Channels channels_;
@@ -297,12 +315,13 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   bool ready_ = false;
   std::optional<ContextCodec> contexts_;
   SessionStats stats_;
-  uint64_t rates_due_ms_ = 0;  // by the cluster's clock
+  uint64_t rates_due_ms_ = 0;  // The cluster time at which the rates are sampled next.
   RecentRate commands_rate_;
   RecentRate received_rate_;
   RecentRate sent_rate_;
   std::vector<CommandId> untimed_calls_;
-  std::vector<KeyRef> prefetched_;  // one for all sessions, so that it stays in the cache
+  /// A scratch buffer that all sessions share, so that it stays in the CPU cache.
+  std::vector<KeyRef> prefetched_;
 };
 
 }  // namespace kindred

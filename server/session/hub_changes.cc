@@ -1,4 +1,4 @@
-// What a worker's clients tell others, and hear of them: messages, and changes of keys.
+// The part of SessionHub that handles pub/sub messages, cluster-wide queries and key changes.
 #include <utility>
 
 #include "protocol/command/keyspace_events.h"
@@ -14,7 +14,7 @@ size_t SessionHub::publish(const Publication& publication) {
                         const std::string* pattern) {
     for (const SessionId id : listeners) {
       Session* const session = find(id);
-      require(session != nullptr, "who is gone listens no more");
+      require(session != nullptr, "a closed session must not have subscriptions");
       session->push([&](ReplyWriter& writer) {
         writer.push(pattern != nullptr ? 4 : 3);
         writer.bulk(kind);
@@ -130,7 +130,8 @@ bool SessionHub::is_met_by_reads(const Operation& write) const {
   return read + written > cluster_->serving_owners(write.key.partition).size();
 }
 
-/// A client's own cache is told with the reply to its write, as in Redis.
+/// Local caches are invalidated first, so that a client receives the invalidation together with the
+/// reply to its own write, as in Redis.
 void SessionHub::tell_changes() {
   Changes changes = std::exchange(notifications_.gathered(), {});
   tracking_.invalidate(changes);

@@ -1,4 +1,4 @@
-// What the buffers of all clients take together, and who has to go when it is too much.
+// Accounting of client buffer memory, and client eviction under maxmemory-clients.
 #include <algorithm>
 #include <functional>
 #include <string>
@@ -10,11 +10,11 @@
 namespace kindred {
 
 namespace {
-/// A session that takes more may have some to give back later.
+/// Sessions above this size are checked periodically for memory that can be released.
 constexpr size_t kWatchedBytes = 64 * 1024;
 }  // namespace
 
-/// Who is cut off counts no longer: its buffers are about to go.
+/// A closed or killed session counts as zero, because its buffers are about to be freed.
 void SessionHub::count_memory(Session& session) {
   const ClientMemory::Share now =
       session.closed_ || session.killed()
@@ -36,7 +36,7 @@ void SessionHub::evict_clients() {
   }
   evict_own_clients();
   if (memory.bytes() > limit && memory.largest_class() != 0) {
-    // The largest is another worker's, which may have nothing else to do.
+    // The largest client belongs to another worker, which may be idle and has to be woken.
     service_->run_at_hubs([](SessionHub& hub) { hub.evict_own_clients(); });
   }
 }
@@ -57,7 +57,7 @@ void SessionHub::evict_own_clients() {
       break;
     }
     session->kill(session->described() + ": its buffers of " + std::to_string(bytes) +
-                  " bytes were the largest where those of all clients, " +
+                  " bytes were the largest when all client buffers together, " +
                   std::to_string(memory.bytes()) + " bytes, were over maxmemory-clients, " +
                   std::to_string(limit));
     ++stats_.evicted_clients;

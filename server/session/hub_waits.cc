@@ -1,4 +1,4 @@
-// Clients that wait for keys: who wakes them, and when.
+// Wake-ups and timers for clients that are blocked on keys.
 #include <algorithm>
 #include <vector>
 
@@ -8,9 +8,9 @@
 namespace kindred {
 
 namespace {
-// Turns are told apart although they come within one millisecond.
+// These low bits distinguish tickets that are issued within the same millisecond.
 constexpr unsigned kTurnBits = 10;
-constexpr uint64_t kNextTimeMs = 1000;  // where a waiter names none
+constexpr uint64_t kNextTimeMs = 1000;  // The timer interval if a waiter does not set one.
 }  // namespace
 
 void SessionHub::wake(ClientToken token) {
@@ -43,7 +43,7 @@ void SessionHub::look_at_waits() {
   const uint64_t now_ms = service_->mono_ms();
   while (!wait_times_.empty() && wait_times_.first_ms() <= now_ms) {
     Session* const session = find(wait_times_.first());
-    require(session != nullptr, "who is gone waits no more");
+    require(session != nullptr, "a closed session must not be blocked on keys");
     await_time(*session, now_ms + kNextTimeMs);
     session->tell_waiter([](Waiter& waiter, Call& call) { waiter.time_came(call); });
   }

@@ -5,7 +5,7 @@
 namespace kindred {
 
 namespace {
-/// Less room than this at a block's end is left unused: reads of a few bytes cost too much.
+/// A block with less free space than this is treated as full, because small reads are inefficient.
 constexpr size_t kRoomBytesMin = 4096;
 }  // namespace
 

@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-/// What a client has sent while its commands wait, in small blocks: grows and shrinks without
-/// moving what it holds. One owner, one thread.
+/// Buffers the input that a client sends while its session is stalled. The data is kept in small
+/// blocks, so the queue grows and shrinks without copying. Not thread-safe.
 class InputQueue {
  public:
   static constexpr size_t kBlockBytes = 16 * 1024;
@@ -19,13 +19,13 @@ class InputQueue {
   size_t size() const { return size_; }
   size_t capacity_bytes() const { return (blocks_.size() - first_) * kBlockBytes; }
 
-  /// Room at the end, never none; valid until the next call.
+  /// Returns non-empty free space at the end of the queue. It is valid until the next call.
   [[nodiscard]] std::span<char> writable();
-  /// The first `size` bytes of the last writable() are filled.
+  /// Appends the first `size` bytes of the span that writable() last returned.
   void commit(size_t size);
-  /// The oldest bytes, as many as lie together; empty where there are none. Valid until consume().
+  /// Returns the oldest contiguous run of bytes, or an empty view. It is valid until consume().
   std::string_view front() const;
-  /// Forgets the first `size` bytes of front().
+  /// Removes the first `size` bytes of front().
   void consume(size_t size);
 
  private:
@@ -36,7 +36,7 @@ class InputQueue {
   };
 
   std::vector<Block> blocks_;
-  size_t first_ = 0;  // blocks before it are used up
+  size_t first_ = 0;  // The index of the first block that has not been consumed.
   size_t size_ = 0;
 };
 

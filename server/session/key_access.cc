@@ -10,8 +10,8 @@ namespace kindred {
 
 namespace {
 
-/// A bare MGET or single-key read that meets more data is repeated as quorum reads, which keeps
-/// large replies away from the leader.
+/// An MGET or single-key read outside a transaction that exceeds this size is retried as quorum
+/// reads, which keeps large replies away from the leader.
 constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
 
@@ -43,7 +43,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
   }
   if (result_.status == kDone && !request_.is_ordered &&
       !declared_partitions_.contains(key.partition)) {
-    result_.status = kResend;  // an earlier command on that partition may still be in flight
+    result_.status = kResend;  // An earlier command on that partition may still be in flight.
   }
   KeyRef full = key;
   if (const KeyLayout& layout = hub_.layout(); key.is_routed || !layout.is_plain()) {

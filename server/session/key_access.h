@@ -17,8 +17,8 @@ namespace kindred {
 
 class SessionHub;
 
-/// Executes the operations of a procedure's commands on the leader's keys. It turns names into full
-/// keys, and records in the result what the client's node has to know about the operations.
+/// Executes the operations of a procedure's commands at the partition leader. It converts client
+/// key names to storage keys, and records events, changed keys and statistics in the result.
 class KeyAccess {
  public:
   static constexpr size_t kKeysMax = size_t{1} << 20;
@@ -34,7 +34,8 @@ class KeyAccess {
 
   /// Returns false if the key is loading, or if the result's status has changed.
   [[nodiscard]] bool open(const KeyRef& key) { return open_full_key(key).has_value(); }
-  /// The same for a key that the request names. All of them come before the first run().
+  /// Like open(), for a key that the request declares. All declarations must precede the first
+  /// run().
   [[nodiscard]] bool declare(const KeyRef& key);
   /// Whether a declared key still has the fingerprint that WATCH saw.
   [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
@@ -70,7 +71,8 @@ class KeyAccess {
   StoreOverlay overlay_;
   boost::container::small_flat_set<uint16_t, 4> declared_partitions_;
   std::string full_key_;
-  std::vector<uint64_t> hashes_;  // of the keys in use; the first `sorted_` are sorted and distinct
+  /// Hashes of the keys in use. The first `sorted_` entries are sorted and distinct.
+  std::vector<uint64_t> hashes_;
   size_t sorted_ = 0;
   CommonPrefix computed_prefix_;
   Notifications notifications_;

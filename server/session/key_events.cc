@@ -39,7 +39,7 @@ Event of_stream(ElementRequest::What what) {
     case What::kDeleteConsumer:
       return {"xgroup-delconsumer", event_class::kStream};
     default:
-      return {};  // Redis tells nobody who reads or acknowledges
+      return {};  // Redis emits no event for reading or acknowledging entries.
   }
 }
 
@@ -58,7 +58,7 @@ std::string_view event_of_list(const ElementWriteHead& write) {
     case What::kTrim:
       return "ltrim";
     default:
-      return {};  // the command has a name of its own
+      return {};  // The event name depends on the command; see event_of().
   }
 }
 
@@ -95,7 +95,8 @@ Event of_elements(const Operation& operation) {
       return {"hincrbyfloat", its_class};
     case What::kTake:
       return {"spop", its_class};
-    case What::kTakeRange: {  // ZMPOP; the others have names of their own
+    // This case handles ZMPOP. event_of() names the events of the other range removals.
+    case What::kTakeRange: {
       ElementRequest request;
       SortedRange range;
       const bool is_known = decode_request(operation.value.bytes(), &request) &&
@@ -104,7 +105,7 @@ Event of_elements(const Operation& operation) {
       return {is_known && range.is_reversed ? "zpopmax" : "zpopmin", its_class};
     }
     default:
-      return {};  // the command has a name of its own
+      return {};  // The event name depends on the command; see event_of().
   }
 }
 
@@ -140,7 +141,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
   return {};
 }
 
-/// No name: the operation writes nothing.
+/// Returns the operation's primary event. The name is empty if there is none.
 Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
   const bool deletes =
       operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
@@ -214,7 +215,7 @@ bool looks_keys_up(const CommandSpec& spec) {
 }
 
 bool is_hit(const Outcome& outcome, uint64_t now_ms) {
-  // An answer about a key that is not there is told as a value, too.
+  // A collection request returns its result in `value` even if the key does not exist.
   return (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms) != nullptr;
 }
 
@@ -237,9 +238,10 @@ KeyEvents::KeyEvents(const CommandSpec& spec, const Operation& operation, uint64
 
 bool KeyEvents::has_changed(const Outcome& outcome) const {
   if (name_ == "ltrim" && outcome.integer > 0) {
-    return true;  // Redis tells it also where it takes nothing off
+    return true;  // Redis emits ltrim even if nothing was removed.
   }
-  // These write anew what is there, so that it outlives a removal elsewhere.
+  // SADD and PFADD rewrite existing elements so that those survive a concurrent removal. Only new
+  // elements count as a change.
   const bool counts_news = name_ == "sadd" || name_ == "pfadd";
   return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
          (!counts_news || outcome.integer > 0);

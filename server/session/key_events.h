@@ -11,15 +11,16 @@
 
 namespace kindred {
 
-/// The keyspace events that one operation of a command may come to, with Redis 7.0's names and in
-/// its order. Source: the page "Keyspace notifications" of Redis's manual.
+/// Derives the keyspace events of one operation, with the same names and order as Redis 7.0.
+/// Source: the "Keyspace notifications" page of the Redis manual.
 class KeyEvents {
  public:
   KeyEvents(const CommandSpec& spec, const Operation& operation, uint64_t now_ms);
 
-  /// Appends those that it came to. A write of unknown outcome has none.
+  /// Appends the events that the outcome caused. A write with an unknown outcome causes none.
   void add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const;
-  /// It writes the destination of a move. Redis tells of the source first, which is written next.
+  /// Returns true if the operation writes the destination of RENAME or MOVE. Its event is deferred,
+  /// because the source is deleted afterwards but Redis reports the source first.
   bool is_told_after_next() const { return is_told_after_next_; }
 
  private:
@@ -28,7 +29,7 @@ class KeyEvents {
   uint8_t database_;
   std::string key_;
   uint64_t now_ms_;
-  std::string_view name_;  // empty: it has no event of its own
+  std::string_view name_;  // The event name, or empty if the operation has no primary event.
   uint32_t class_ = 0;
   bool reads_ = false;
   bool may_miss_ = false;
@@ -37,7 +38,7 @@ class KeyEvents {
   bool is_told_after_next_ = false;
 };
 
-/// Whether the command's operations count as hits and misses, and whether one was a hit.
+/// Returns whether the command counts towards keyspace_hits and keyspace_misses.
 [[nodiscard]] bool looks_keys_up(const CommandSpec& spec);
 [[nodiscard]] bool is_hit(const Outcome& outcome, uint64_t now_ms);
 

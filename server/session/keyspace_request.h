@@ -8,13 +8,13 @@
 
 namespace kindred {
 
-/// A change of the keyspaces as a client asks for it.
+/// A client's request to set or delete keyspaces.
 struct KeyspaceRequest {
   enum Kind : uint8_t { kSet, kDelete };
 
   Kind kind = kSet;
-  Keyspace keyspace;                  // kSet
-  std::vector<std::string> patterns;  // kDelete
+  Keyspace keyspace;  // The new settings, for kSet.
+  std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
 };
 
 }  // namespace kindred

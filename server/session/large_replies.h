@@ -9,32 +9,34 @@
 
 namespace kindred {
 
-/// Large values in a client's output. They are sent from where they lie, each at its place between
-/// the bytes of the output buffer. One thread.
+/// The large values in a client's output. They are not copied into the output buffer. Each is sent
+/// from its own memory when the output reaches its offset in that buffer. Not thread-safe.
 class LargeReplies {
  public:
   bool empty() const { return values_.empty(); }
   size_t unsent_bytes() const { return held_bytes_ - first_sent_; }
   size_t held_bytes() const { return held_bytes_; }
-  /// What they keep alive: a value may be a part of its block.
+  /// Returns the size of the memory blocks that the values keep alive, which may exceed their own
+  /// size.
   size_t memory_bytes() const { return memory_bytes_; }
 
-  /// `value` is owned. `at`: its place in the buffer, behind those of all others.
+  /// Inserts a value at buffer offset `at`, which must follow all earlier offsets. `value` must own
+  /// its bytes.
   void add(size_t at, Value value) {
     held_bytes_ += value.size();
-    // A block counts once, with the last of its values.
+    // Adjacent values that share a memory block count that block only once.
     if (empty() || !values_.back().value.shares_block_with(value)) {
       memory_bytes_ += value.block_bytes();
     }
     values_.push_back({at, std::move(value)});
   }
-  /// Those of a buffer that is appended at `at`.
+  /// Adds the values of another buffer that is being appended at offset `at`.
   void add(size_t at, const LargeReplies& others) {
     for (const Placed& placed : others.values_) {
       add(at + placed.at, placed.value);
     }
   }
-  /// Of those whose place is behind `at`.
+  /// Returns the total size of the values whose offset is greater than `at`.
   size_t bytes_behind(size_t at) const {
     size_t bytes = 0;
     for (auto next = values_.rbegin(); next != values_.rend() && next->at > at; ++next) {
@@ -43,7 +45,7 @@ class LargeReplies {
     return bytes;
   }
 
-  /// What is to be sent next, where `sent` bytes of the buffer were.
+  /// Returns the next bytes to send, given that `sent` bytes of `buffer` have been sent.
   std::string_view next(std::string_view buffer, size_t sent) const {
     if (empty()) [[likely]] {
       return buffer.substr(sent);
@@ -52,11 +54,11 @@ class LargeReplies {
     return sent < first.at ? buffer.substr(sent, first.at - sent)
                            : first.value.bytes().substr(first_sent_);
   }
-  /// The size of the value that next() is a part of; 0: it is the buffer's.
+  /// Returns the size of the value that next() is part of, or 0 if next() is part of the buffer.
   size_t next_value_bytes(size_t sent) const {
     return empty() || sent < values_.front().at ? 0 : values_.front().value.size();
   }
-  /// `size` bytes of next() were sent. False where they were the buffer's.
+  /// Records that `size` bytes of next() were sent. Returns false if they belonged to the buffer.
   [[nodiscard]] bool consume(size_t sent, size_t size) {
     if (empty() || sent < values_.front().at) [[likely]] {
       return false;
@@ -72,7 +74,7 @@ class LargeReplies {
     }
     return true;
   }
-  /// The buffer has lost its first `size` bytes, which were sent.
+  /// Adjusts the offsets after the first `size` bytes have been removed from the buffer.
   void shift(size_t size) {
     for (Placed& placed : values_) {
       placed.at -= size;
@@ -88,7 +90,7 @@ class LargeReplies {
   std::list<Placed> values_;
   size_t held_bytes_ = 0;
   size_t memory_bytes_ = 0;
-  size_t first_sent_ = 0;  // bytes of the first
+  size_t first_sent_ = 0;  // How many bytes of the first value have been sent.
 };
 
 }  // namespace kindred

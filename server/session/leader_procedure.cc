@@ -32,7 +32,8 @@ class LeaderProcedure final : public Procedure {
       }
       full_keys_.push_back(key);
     });
-    hub_.scripts().set_completed(request_.id, false);  // an earlier attempt may have ended
+    // An earlier attempt with the same id may have completed.
+    hub_.scripts().set_completed(request_.id, false);
     return true;
   }
 
@@ -46,7 +47,8 @@ class LeaderProcedure final : public Procedure {
       }
     }
     if (request_.layout_digest != hub_.layout().digest()) {
-      runner_->result().status = Result::kResend;  // one node has yet to see a SWAPDB or TOGETHER
+      // This node or the client's node has not yet seen a SWAPDB or a TOGETHER change.
+      runner_->result().status = Result::kResend;
     }
     runner_->keys().attach(keys);
     if (!are_keys_open_ && !open_keys() && runner_->result().status == Result::kDone) {

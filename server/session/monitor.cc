@@ -9,7 +9,8 @@ namespace kindred {
 namespace {
 
 constexpr std::string_view kRedacted = "(redacted)";
-/// Of one argument: quoting a large value would hold up all other clients.
+/// Each argument is truncated to this size, because quoting a large value would stall other
+/// clients.
 constexpr size_t kShownBytesMax = size_t{256} << 10;
 
 bool is_secret_directive(std::string_view name) {
@@ -19,7 +20,7 @@ bool is_secret_directive(std::string_view name) {
          equals_ignoring_case(name, "storage-engine-setting");
 }
 
-/// How many arguments at the front are shown; those behind it hold passwords.
+/// Returns how many leading arguments are safe to show. The rest may contain passwords.
 size_t open_args(const CommandSpec& spec, std::span<const std::string_view> args) {
   if (spec.id == CommandId::kAuth) {
     return 1;

@@ -9,14 +9,14 @@
 
 namespace kindred {
 
-/// Whether requests of that command may hold passwords.
+/// Returns whether the command's arguments may contain passwords.
 [[nodiscard]] bool may_hold_secrets(const CommandSpec& spec);
 
-/// A request's arguments as people may see them: passwords stand as "(redacted)". Views of `args`.
+/// Returns views of `args` with each password replaced by "(redacted)".
 [[nodiscard]] std::vector<std::string_view> shown_args(const CommandSpec& spec,
                                                        std::span<const std::string_view> args);
 
-/// A line of MONITOR: time, address, and the arguments in quotes, as Redis has it.
+/// Formats a MONITOR line as Redis does, with the time, the address and the quoted arguments.
 [[nodiscard]] std::string monitor_line(uint64_t now_ms, uint8_t database,
                                        std::string_view peer_address,
                                        std::span<const std::string_view> args);

@@ -27,132 +27,140 @@ class SessionHub;
 struct LibraryNews;
 struct Script;
 
-/// What a member looks like from this node now.
+/// This node's current view of a cluster member's health.
 struct MemberStatus {
   NodeId id = 0;
   bool up = false;
-  int64_t ping_sent_ms = 0;      // unix ms of the last probe sent, 0: none pending (CLUSTER NODES)
-  int64_t pong_received_ms = 0;  // unix ms of the last answer, 0: none yet
-  uint64_t answered_ms = 0;      // as NodeService::mono_ms() counts, 0: not yet
-  SwimState word = SwimState::kUnknown;  // what is said of it
-  uint64_t incarnation = 0;              // under this incarnation of its
-  double phi = 0;                        // how doubtful the answer is that it owes
+  int64_t ping_sent_ms = 0;  // The Unix time of the pending probe, or 0 if none is pending.
+  /// The Unix time of the last probe response, or 0 if there was none.
+  int64_t pong_received_ms = 0;
+  uint64_t answered_ms = 0;  // The monotonic time of the last response, or 0 if there was none.
+  SwimState word = SwimState::kUnknown;  // The member's state according to gossip.
+  uint64_t incarnation = 0;  // The SWIM incarnation number that the gossip state refers to.
+  double phi = 0;  // The suspicion level from the phi accrual failure detector.
 };
 
 struct BackupRequest {
-  std::string name;  // of a directory to be made in each node's `backups`
+  std::string name;  // The directory to create under each node's `backups` directory.
   bool everywhere = true;
 };
 
-/// What sessions ask of the node, one implementation a worker (server/node) and one trivial one for
-/// tests and for subtracting layers' cost (the ok-service). All calls on the worker's loop thread.
-/// Every asynchronous call is answered exactly once through ServiceClient with the token given,
-/// perhaps before the call returns.
+/// The interface through which sessions use the node. Each worker implements it, and OkService is a
+/// trivial implementation for tests and benchmarks.
+///
+/// All calls are made on the worker's event loop thread. Every asynchronous call completes exactly
+/// once through ServiceClient with the given token, possibly before the call returns. status_done()
+/// receives an empty string on success, and otherwise an error reply without the leading '-'.
 class NodeService {
  public:
   virtual ~NodeService() = default;
 
-  /// The operation's views need to hold only until the call returns.
+  /// Submits an operation. The memory that it views only has to stay valid until the call returns.
   virtual void submit(ClientToken token, const Operation& operation) = 0;
   virtual void submit_scan(ClientToken token, const ScanRequest& request) = 0;
-  /// A client waits for a key, or does so still or no more (Shard::await()). Never answered:
-  /// ServiceClient::wake() comes with the token, now and then, or never.
+  /// Registers, renews or cancels a client's wait for a key (see Shard::await()). There is no
+  /// completion, but ServiceClient::wake() may be called with the token any number of times.
   virtual void await(ClientToken token, const Await& wait) = 0;
-  /// Live keys of a database in the whole store (DBSIZE) into number_done(); where not all could be
-  /// counted, the error line without '-' into status_done().
+  /// Counts a database's live keys across the cluster, for DBSIZE. Completes with number_done(), or
+  /// with status_done() if some partitions could not be counted.
   virtual void count_keys(ClientToken token, DatabaseId database) = 0;
-  /// Live keys of one slot held by this node (CLUSTER COUNTKEYSINSLOT, GETKEYSINSLOT) into
-  /// keys_done(); at most `limit`.
+  /// Lists up to `limit` live keys that this node stores in a hash slot. Completes with
+  /// keys_done().
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
-  /// The names of the nodes whose copies the actors are (DCONTEXT) into keys_done(), in the same
-  /// order; empty where no node within reach knows it: actors end with each start of their node.
+  /// Looks up the node name of each actor, for DCONTEXT, and passes the names to keys_done() in the
+  /// same order. A name is empty if no reachable node knows the actor, as happens after a restart.
   virtual void name_actors(ClientToken token, std::vector<ActorId> actors) = 0;
-  /// FLUSHALL, FLUSHDB; status_done() tells: empty text: done, else the error line without '-'.
+  /// Implements FLUSHALL and FLUSHDB. Completes with status_done().
   virtual void flush(ClientToken token, DatabaseSet databases) = 0;
-  /// SWAPDB, by their numbers; status_done() tells.
+  /// Implements SWAPDB for two database numbers. Completes with status_done().
   virtual void swap_databases(ClientToken token, uint8_t one, uint8_t other) = 0;
-  /// The text of INFO for the sections asked ("all", "default", "everything", or names).
+  /// Builds the INFO text for the given sections, which may include "all", "default" and
+  /// "everything". Completes with text_done().
   virtual void info(ClientToken token, std::vector<std::string> sections) = 0;
-  /// A ring change: number_done() brings the epoch that it became part of, or of now where it was
-  /// only staged; status_done() the error line without '-'.
+  /// Stages or commits a ring change. number_done() receives the new epoch, or the current epoch if
+  /// the change was only staged. Errors go to status_done().
   virtual void change_ring(ClientToken token, RingRequest request) = 0;
-  /// RING DRAIN: others coordinate from now on; status_done() tells.
+  /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
+  /// status_done().
   virtual void drain(ClientToken token) = 0;
-  /// RING CLEAR GOSSIP: forgets what was said about the members; status_done() tells.
+  /// Implements RING CLEAR GOSSIP, which discards the gossiped member states. Completes with
+  /// status_done().
   virtual void clear_gossip(ClientToken token) = 0;
-  /// What this node counts about the ring (RING HINTS) into ring_figures_done().
+  /// Collects this node's hint and transfer metrics. Completes with ring_figures_done().
   virtual void ring_figures(ClientToken token) = 0;
-  /// RING REPAIR of one partition or, where none is named, of all that this node holds; what was
-  /// found comes into ring_figures_done(). A partition of which it holds no copy brings nothing.
+  /// Runs RING REPAIR on one partition or, if none is given, on all partitions of this node.
+  /// Partitions without a local replica are skipped. Completes with ring_figures_done().
   virtual void repair(ClientToken token, std::optional<PartitionIndex> partition) = 0;
-  /// KEYSPACE's commands that change keyspaces; as change_users().
+  /// Sets or deletes keyspaces. Completes in the same way as change_users().
   virtual void change_keyspaces(ClientToken token, KeyspaceRequest request) = 0;
-  /// A copy of all that was acknowledged before, at every member or here alone; what came of it
-  /// comes into ring_figures_done(). It takes as long as the engines take.
+  /// Backs up all acknowledged writes, on every member or only on this node. There is no timeout.
+  /// Completes with ring_figures_done().
   virtual void backup(ClientToken token, BackupRequest request) = 0;
-  /// A checkpoint of this node's data in place of the one before; status_done() tells when it is
-  /// there or, `in_background`, as soon as it has begun.
+  /// Replaces this node's checkpoint with a new one. status_done() is called when the checkpoint is
+  /// complete or, with `in_background`, as soon as it has started.
   virtual void save(ClientToken token, bool in_background) = 0;
-  /// When the last one was made, else when the node started (LASTSAVE). Unix seconds.
+  /// Returns the Unix time in seconds of the last checkpoint, or of the node's start if there was
+  /// none.
   virtual uint64_t last_save_s() = 0;
-  /// ACL's commands that change users; number_done() brings how many it concerned, status_done()
-  /// the error line without '-'.
+  /// Changes the ACL users. number_done() receives the number of affected users. Errors go to
+  /// status_done().
   virtual void change_users(ClientToken token, UserChange change) = 0;
-  /// CONFIG SET; status_done() tells.
+  /// Implements CONFIG SET. Completes with status_done().
   virtual void config_set(ClientToken token,
                           std::vector<std::pair<std::string, std::string>> settings) = 0;
-  /// CONFIG REWRITE; status_done() tells.
+  /// Implements CONFIG REWRITE. Completes with status_done().
   virtual void rewrite_config(ClientToken token) = 0;
-  /// CONFIG GET: matching directives as (name, value), by glob patterns.
+  /// Returns the name and value of each directive that matches one of the glob patterns.
   virtual std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) = 0;
-  /// Runs `visit` with the hub of each worker, on that worker's thread; what they return comes into
-  /// keys_done(), one text a worker.
+  /// visit_hubs() runs this function with each worker's hub, on that worker's thread. keys_done()
+  /// receives one result for each worker.
   using HubVisit = std::function<std::string(SessionHub&)>;
   virtual void visit_hubs(ClientToken token, HubVisit visit) = 0;
-  /// The same without an answer.
+  /// Runs a function with each worker's hub, on that worker's thread. There is no completion.
   virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
-  /// Has SessionHub::answer() asked at all workers of all nodes; keys_done() brings the sum, for
-  /// unpack_tally().
+  /// Calls SessionHub::answer() on every worker of every node. keys_done() receives the summed
+  /// results, which unpack_tally() decodes.
   virtual void poll(ClientToken token, Question question) = 0;
-  /// The same for a question that needs no answer (is_announcement()).
+  /// Like poll(), for a query that needs no response. See is_announcement().
   virtual void announce(Question question) = 0;
-  /// What this worker's clients changed in a turn goes to SessionHub::hear() wherever it is wanted;
-  /// here without the keys.
+  /// Sends this worker's key changes to SessionHub::hear() on every interested worker in the
+  /// cluster. This worker receives only the events, because it has already invalidated the keys.
   virtual void tell_changes(Changes changes) = 0;
-  /// Of a script that SCRIPT LOAD brought: the other nodes keep it too, and this one over restarts.
+  /// Persists a script from SCRIPT LOAD and replicates it to the other nodes.
   virtual void keep_script(std::shared_ptr<const Script> script) = 0;
-  /// The same of SCRIPT FLUSH.
+  /// Persists a SCRIPT FLUSH and replicates it to the other nodes.
   virtual void tell_script_flush() = 0;
-  /// Of libraries that were changed here: the other nodes hear of it, and this one keeps it over
-  /// restarts. status_done() tells when it does.
+  /// Replicates a local change of the function libraries to the other nodes. status_done() is
+  /// called once this node has persisted the change.
   virtual void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) = 0;
   /// SHUTDOWN: starts an orderly stop of the process.
   virtual void shut_down() = 0;
 
-  /// The committed cluster, null before the node is in one.
+  /// Returns the committed cluster configuration, or null if the node has not joined a cluster.
   virtual std::shared_ptr<const ClusterDocument> cluster() = 0;
   virtual NodeId self() = 0;
   virtual std::vector<MemberStatus> member_statuses() = 0;
-  /// For each partition the first live whole holder (CLUSTER SLOTS), 0 where none is.
+  /// Returns each partition's first live, fully bootstrapped replica, or 0 if it has none.
   virtual std::vector<NodeId> first_live_holders() = 0;
 
   virtual uint64_t cluster_now_ms() = 0;
-  /// Runs evenly, from no particular moment: for how long something takes.
+  /// Returns the monotonic time, for measuring durations.
   virtual uint64_t mono_us() = 0;
   uint64_t mono_ms() { return mono_us() / 1000; }
-  /// SessionHub::end_pause() runs on this worker after so long; a later call replaces an earlier
-  /// one.
+  /// Schedules SessionHub::end_pause() on this worker after `ms`, replacing any earlier schedule.
   virtual void end_pause_after(uint64_t ms) = 0;
-  /// False while the node is joining or founding: commands on keys answer -LOADING.
+  /// Returns false while the node is forming or joining a cluster. Key commands then fail with
+  /// LOADING.
   virtual bool ready() = 0;
-  /// Brings the keys' cache lines near before a batch of submits; may do nothing.
+  /// Prefetches the keys into the CPU cache before a batch of submits. It may do nothing.
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
-  /// Runs `job` on another thread; it owns all that it uses. Answered by number_done().
+  /// Runs `job` on a background thread. The job must own all its data. Completes with
+  /// number_done().
   virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
 };
 
-/// Receives the answers; implemented by the session hub of a worker.
+/// Receives the completions of NodeService calls. Each worker's SessionHub implements it.
 class ServiceClient {
  public:
   virtual ~ServiceClient() = default;
@@ -163,7 +171,7 @@ class ServiceClient {
   virtual void text_done(ClientToken token, std::string&& text) = 0;
   virtual void status_done(ClientToken token, std::string&& error) = 0;
   virtual void ring_figures_done(ClientToken token, RingFigures&& figures) = 0;
-  /// See NodeService::await(). Whoever waited may be gone.
+  /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
   virtual void wake(ClientToken token) = 0;
 };
 

@@ -14,7 +14,8 @@ constexpr ClientToken kOfActions = ~ClientToken{0};
 
 void Notifications::asked(uint32_t wanted, ClientToken token, const CommandSpec& spec,
                           const Operation& operation, Writer writer, uint64_t now_ms) {
-  // What WAIT asks has the outcome of a write.
+  // WAIT's operation is recorded too, because its outcome would otherwise look like that of an
+  // unrecorded write.
   if (!is_read(operation.kind) || (wanted & event_class::kKeyMiss) != 0) {
     under_way_.insert_or_assign(
         token, Asked{{spec, operation, now_ms},
@@ -31,7 +32,8 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
       (wanted & kWantChangedKeys) != 0 && (is_unknown || !outcome.dot.is_zero());
   auto found = under_way_.extract(token);
   if (found.empty()) {
-    gathered_.all_keys = gathered_.all_keys || tells_keys;  // nobody noted which
+    // The written key was not recorded, so all keys have to be invalidated.
+    gathered_.all_keys = gathered_.all_keys || tells_keys;
     put_off_.erase(token);
     return;
   }

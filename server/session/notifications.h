@@ -12,25 +12,27 @@
 
 namespace kindred {
 
-/// Gathers what one worker's clients change: remembers operations on their way, and makes events
-/// and changed keys of those that came to something. `wanted`: see kWantChangedKeys. One thread.
+/// Collects the keyspace events and changed keys of one worker's clients. It remembers each
+/// operation until its outcome arrives. The `wanted` arguments are bit masks; see kWantChangedKeys.
+/// Not thread-safe.
 class Notifications {
  public:
   struct Writer {
     uint64_t client_id = 0;
-    bool is_met_by_reads = true;  // by its quorum: R + W > N
+    bool is_met_by_reads = true;  // Whether every read quorum sees the write (R + W > N).
   };
 
-  /// An operation is asked for under `token`.
+  /// Records that an operation was submitted with `token`.
   void asked(uint32_t wanted, ClientToken token, const CommandSpec& spec,
              const Operation& operation, Writer writer, uint64_t now_ms);
-  /// Also for those that were asked for while nothing was wanted.
+  /// Records an operation's outcome. The operation may have been submitted before notifications
+  /// were enabled.
   void answered(uint32_t wanted, ClientToken token, const Outcome& outcome);
-  /// The events of one operation of a procedure.
+  /// Collects the events of one operation within a procedure.
   void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
                    const Outcome& outcome, uint64_t now_ms);
   bool any_under_way() const { return !under_way_.empty() || !put_off_.empty(); }
-  /// Since it was last emptied.
+  /// Returns the changes collected since the caller last cleared them.
   Changes& gathered() { return gathered_; }
 
  private:
@@ -38,13 +40,15 @@ class Notifications {
     KeyEvents events;
     std::optional<std::string> written;
     Writer writer;
-    bool is_procedure = false;  // its result lists its events and keys
+    bool is_procedure = false;  // A procedure reports its events and keys in its own result.
   };
 
   void add_events(uint32_t wanted, ClientToken token, const KeyEvents& of, const Outcome& outcome);
 
   std::unordered_map<ClientToken, Asked> under_way_;
-  std::unordered_map<ClientToken, KeyEvent> put_off_;  // KeyEvents::is_told_after_next()
+  /// Events that are deferred until the command's next operation. See
+  /// KeyEvents::is_told_after_next().
+  std::unordered_map<ClientToken, KeyEvent> put_off_;
   Changes gathered_;
 };
 

@@ -37,7 +37,7 @@ std::shared_ptr<ClusterDocument> make_cluster() {
 
 }  // namespace
 
-/// The private keys of a procedure.
+/// A procedure's private copies of its keys.
 class OkService::Snapshot final : public ProcedureKeys {
  public:
   explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}

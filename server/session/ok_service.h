@@ -14,8 +14,8 @@
 
 namespace kindred {
 
-/// A node of one that holds everything in memory and answers at once: for tests of the wire and to
-/// subtract what a node costs. No quorums, no durability, no peers. One thread.
+/// A single in-memory node that responds immediately, without quorums, durability or peers. It
+/// serves protocol tests and as a benchmark baseline. Not thread-safe.
 class OkService final : public NodeService {
  public:
   /// `hub` outlives the service.
@@ -25,13 +25,14 @@ class OkService final : public NodeService {
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
   void set_ready(bool ready) { ready_ = ready; }
   bool stopped() const { return stopped_; }
-  /// The client address that CLUSTER tells of this node.
+  /// Sets the client address that CLUSTER commands report for this node.
   void set_address(std::string host, uint16_t port);
   std::vector<std::pair<std::string, std::string>>& directives() { return directives_; }
 
   void submit(ClientToken token, const Operation& operation) override;
   void submit_scan(ClientToken token, const ScanRequest& request) override;
-  void await(ClientToken, const Await&) override {}  // who waits asks again by itself
+  /// Does nothing, because blocked clients also poll their keys.
+  void await(ClientToken, const Await&) override {}
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void name_actors(ClientToken token, std::vector<ActorId> actors) override {
@@ -47,7 +48,7 @@ class OkService final : public NodeService {
   void drain(ClientToken token) override { client_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
   void change_ring(ClientToken token, RingRequest) override {
-    client_.status_done(token, "ERR a node of one has no ring to change");
+    client_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
   void ring_figures(ClientToken token) override { client_.ring_figures_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
@@ -61,7 +62,7 @@ class OkService final : public NodeService {
   uint64_t last_save_s() override { return last_save_s_; }
   void change_users(ClientToken token, UserChange change) override;
   void change_keyspaces(ClientToken token, KeyspaceRequest) override {
-    client_.status_done(token, "ERR a node of one has no cluster to change");
+    client_.status_done(token, "ERR this standalone test server does not support keyspaces");
   }
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
@@ -107,7 +108,7 @@ class OkService final : public NodeService {
   void run_queue();
 
   SessionHub& hub_;
-  ServiceClient& client_;  // the hub too
+  ServiceClient& client_;  // The same object as `hub_`.
   std::unordered_map<std::string, Record> records_;
   /// A running procedure, and the operations that wait for it.
   std::list<std::unique_ptr<Queued>> queue_;

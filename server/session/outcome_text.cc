@@ -21,7 +21,7 @@ std::string within(uint32_t timeout_ms) {
   return " within " + std::to_string(timeout_ms) + " ms";
 }
 
-/// "W", "PW", "DW", "R" or "PR".
+/// Returns the quorum's name: "W", "PW", "DW", "R" or "PR".
 std::string_view part_name(QuorumPart part, bool is_write) {
   switch (part) {
     case QuorumPart::kCopies:
@@ -62,9 +62,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kOverloaded:
       return "TRYAGAIN overloaded, nothing was applied";
     case OutcomeCode::kNotAReplica:
-      return "ERR this node holds no copy of the key";
+      return "ERR this node holds no replica of the key";
     case OutcomeCode::kNotWhole:
-      return "TRYAGAIN the copies of the key are being filled, nothing was applied";
+      return "TRYAGAIN the key's replicas are still bootstrapping, nothing was applied";
     case OutcomeCode::kQuorumTooLarge:
       return with_count("ERR a quorum of ", outcome.needed,
                         " is more than the number of replicas N=", outcome.seen);
@@ -76,10 +76,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kStorageFailed:
       return "MISCONF the storage engine failed, nothing was applied";
     case OutcomeCode::kStorageFull:
-      return "MISCONF the storage engine takes no writes: no space left, nothing was applied";
+      return "MISCONF the storage engine is rejecting writes: no space left, nothing was applied";
     case OutcomeCode::kStorageReadOnly:
-      return "MISCONF the storage engine takes no writes: its device is read-only, nothing was "
-             "applied";
+      return "MISCONF the storage engine is rejecting writes: its device is read-only, nothing was applied";
     case OutcomeCode::kWrongType:
       return "WRONGTYPE Operation against a key holding the wrong kind of value";
     case OutcomeCode::kNotAnInteger:
@@ -93,9 +92,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kTooLong:
       return "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
     case OutcomeCode::kRecordTooLarge:
-      return "ERR a write may come to " + std::to_string(kRecordBytesMax) +
-             " bytes at most, with all siblings of its keys (a fixed limit; see max-siblings and "
-             "proto-max-bulk-len), nothing was applied";
+      return "ERR a write may not exceed " + std::to_string(kRecordBytesMax) +
+             " bytes, including all siblings of its keys (a fixed limit; see max-siblings and proto-max-bulk-len), nothing was applied";
     case OutcomeCode::kNoRoomForRecord:
       return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
              "disk under 'dir' free, whichever is less; nothing was applied";
@@ -105,7 +103,7 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "ERR the key would have more than " + std::to_string(kElementsMax) +
              " elements, nothing was applied";
     case OutcomeCode::kKeyMoves:
-      return "TRYAGAIN the key is being moved for a keyspace's TOGETHER, nothing was applied";
+      return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was applied";
     case OutcomeCode::kKeyInDoubt:
       return "TRYAGAIN a key is locked by a transaction whose coordinator is unreachable, nothing "
              "was applied";
@@ -116,8 +114,7 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return busy_error(outcome.code == OutcomeCode::kBusyFunction);
     case OutcomeCode::kConflict:
       return "CONFLICT the key has " + std::to_string(outcome.seen) +
-             " versions that its keyspace leaves to the application, nothing was applied; DGET "
-             "shows them, DPUT with the context that it tells replaces them";
+             " versions that the application must resolve, nothing was applied; read them with DGET, then replace them with DPUT and the returned context";
   }
   return "ERR internal error";
 }
@@ -129,7 +126,8 @@ std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
   if (!none_applied) {
     return outcome_error(outcome, true, timeout_ms);
   }
-  // Of the whole command it would be a lie that nothing was applied, and clients retry on it.
+  // Other keys may have been written, so the error must not claim that nothing was applied. Clients
+  // would take that as permission to retry.
   const std::string before = "NOQUORUM write " + std::string(part_name(outcome.unmet, true)) + "=";
   return with_count(before, outcome.needed, " up=", outcome.seen) +
          " for some of the keys, others may have been written";

@@ -9,14 +9,14 @@
 
 namespace kindred {
 
-/// The error line, without '-', of an outcome that is not kOk. `is_write`: which quorum was missed
-/// where the code does not say.
+/// Returns the error reply for a failed outcome, without the leading '-'. `is_write` says which
+/// quorum was missed if the outcome code does not.
 [[nodiscard]] std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeout_ms);
 
-/// The same for a command on several keys of which some were, or may have been, written.
+/// Returns the error reply for a multi-key command that may have written some of its keys.
 [[nodiscard]] std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms);
 
-/// The error line of a page that is not ok.
+/// Returns the error reply for a failed scan page.
 [[nodiscard]] std::string scan_error(const ScanPage& page, uint32_t timeout_ms);
 
 }  // namespace kindred

@@ -17,13 +17,15 @@ class PipelineOrder {
   /// A procedure's part of the state. It lives in the reply slot.
   struct Entry {
     uint64_t id = 0;
-    uint32_t bytes = 0;  // the memory that it holds; 0 if the slot has no procedure
+    uint32_t bytes = 0;  // The procedure's memory use, or 0 if the slot has no procedure.
     uint16_t home = 0;
     bool spans_partitions = false;
-    bool ends_chain = false;   // no procedure may name it as its predecessor
-    bool is_confined = false;  // it is expected to use only its declared keys
-    bool is_barrier = false;   // no command may start before it ends
-    bool awaits_head = false;  // its task is woken when all earlier commands have been answered
+    /// Whether later procedures must not name this one as their predecessor.
+    bool ends_chain = false;
+    bool is_confined = false;  // Whether the procedure is expected to use only its declared keys.
+    bool is_barrier = false;  // Whether all later commands must wait for this procedure to end.
+    /// Whether to wake the task once all earlier commands have been answered.
+    bool awaits_head = false;
   };
 
   bool empty() const { return chains_.empty(); }
@@ -47,7 +49,7 @@ class PipelineOrder {
     bool is_ended = false;
   };
 
-  boost::container::flat_map<uint16_t, Chain> chains_;  // by partition
+  boost::container::flat_map<uint16_t, Chain> chains_;  // Keyed by partition.
   size_t bytes_ = 0;
   uint32_t barriers_ = 0;
   uint32_t unconfined_ = 0;

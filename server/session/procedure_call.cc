@@ -17,7 +17,8 @@ constexpr uint64_t kScriptGraceMs = 1000;
 /// The part number of a read that waits for a key's migration.
 constexpr uint32_t kMigrationPart = 1;
 
-/// Such a call does not show whether the script takes its keys from KEYS or from ARGV.
+/// Returns whether a key also appears in ARGV. Such a call does not reveal whether the script takes
+/// its key names from KEYS or from ARGV.
 bool repeats_key_as_argument(const ProcedureCommand& command) {
   const auto keys = command.args.subspan(kFirstScriptKey, command.script->key_count);
   const std::set<std::string_view> names(keys.begin(), keys.end());
@@ -78,7 +79,7 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
 
 bool ProcedureCall::is_confined() const {
   if (input_->request.commands.size() != input_->queue.size()) {
-    return false;  // the transaction may publish
+    return false;  // The transaction may publish a message.
   }
   return std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
     return command.script ? hub_.scripts().is_confined(*command.script)
@@ -101,8 +102,8 @@ void ProcedureCall::start(Call& call) {
       });
   const size_t bytes =
       std::min<size_t>(sizeof(*this) + sizeof(Input) + input_->queue.queued_bytes(), UINT32_MAX);
-  // The coordinator starts a successor even if the prepare phase fails, so that successor would
-  // pass a fallback.
+  // A procedure that may fall back to non-atomic execution ends its chain. The coordinator starts
+  // the next procedure even if the prepare phase fails, so that one would overtake the fallback.
   call.slot().procedure = {.id = request.id,
                            .bytes = static_cast<uint32_t>(bytes),
                            .home = footprint_.home.partition,
@@ -119,7 +120,8 @@ void ProcedureCall::start(Call& call) {
     hub_.scripts().add_caller(*this);
   }
   if (has_computed_keys && entry.spans_partitions && !entry.is_confined && !request.is_ordered) {
-    continue_as_first(call, &ProcedureCall::resend);  // the leader would probably roll it back
+    // Wait for the earlier commands, because the leader would probably roll this request back.
+    continue_as_first(call, &ProcedureCall::resend);
   } else if (key_) {
     send(call);
   } else {
@@ -129,7 +131,7 @@ void ProcedureCall::start(Call& call) {
 
 void ProcedureCall::send(Call& call) {
   encoded_ = std::make_shared<Value>();
-  // A large request includes the texts, so that it is not sent twice.
+  // A large request includes the script sources, so that it does not have to be sent twice.
   const size_t bytes = input_->queue.queued_bytes();
   const auto encode = [input = input_, encoded = encoded_,
                        with_texts = resend_deadline_ms_ != 0 || bytes >= kLargeValueBytes] {
@@ -154,7 +156,7 @@ void ProcedureCall::submit(Call& call) {
 
 void ProcedureCall::repeat(Call& call) {
   resend_deadline_ms_ = 0;
-  input_->request.migrated.clear();  // another migration may have begun
+  input_->request.migrated.clear();  // Another key migration may have begun.
   resend(call);
 }
 
@@ -227,7 +229,8 @@ bool ProcedureCall::works_without_majority() const {
 bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
   const ProcedureRequest& request = input_->request;
   if (outcome.code == OutcomeCode::kRecordTooLarge) {
-    return is_bare_per_key() && session_.in_flight() == 1;  // later commands may have run
+    // A fallback is unsafe if later commands may already have run.
+    return is_bare_per_key() && session_.in_flight() == 1;
   }
   if (!works_without_majority()) {
     return false;
@@ -247,11 +250,12 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
   const bool is_busy =
       outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
   if (is_busy && input_->request.predecessor != 0) {
-    continue_as_first(call, &ProcedureCall::resend);  // the script may be this client's own
+    // The busy script may be an earlier command of this client.
+    continue_as_first(call, &ProcedureCall::resend);
   } else if ((outcome.code == OutcomeCode::kLocksLost ||
               outcome.code == OutcomeCode::kNoQuorumWrite) &&
              resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome)) {
-    continue_as_first(call, &ProcedureCall::resend);  // the read may succeed at the next leader
+    continue_as_first(call, &ProcedureCall::resend);  // The read may succeed at the next leader.
   } else if (!is_busy && may_fall_back(outcome)) {
     hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
     continue_as_first(call, &ProcedureCall::fall_back);
@@ -300,7 +304,9 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
     case kResend:
     case kKeysMigrate:
       if (result.uses_whole_store && !std::exchange(input_->request.needs_overlay, true)) {
-        resend_deadline_ms_ = 0;  // the script may have run for long, and this cause cannot recur
+        // Restart the timeout: the script may have run for a long time, and this retry happens only
+        // once.
+        resend_deadline_ms_ = 0;
       }
       migrating_ = std::move(result.keys);
       return continue_as_first(call, &ProcedureCall::resend);
@@ -351,7 +357,7 @@ void ProcedureCall::resume_locally(Call& call) {
   local_->take_verdict(abort_reason(local_->running_ms()));
   const CommandRunner::Progress progress = local_->resume();
   if (progress == CommandRunner::Progress::kLacksRunner) {
-    return call.wait_turn();  // it holds no locks here
+    return call.wait_turn();  // Waiting is safe because a local run holds no locks.
   }
   if (progress != CommandRunner::Progress::kEnded) {
     return;

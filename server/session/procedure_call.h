@@ -12,7 +12,8 @@ namespace kindred {
 
 /// The handler of scripts, and of other commands that Session::route() sends to a leader.
 void run_as_procedure(Call& call);
-/// Whether commands with these keys and this Transaction::bytes_of() are small enough.
+/// Returns whether commands are small enough to run as one procedure. `bytes` is their total
+/// Transaction::bytes_of().
 [[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
 
 /// The client's side of a procedure. It sends the request to the leader, sends it again if the
@@ -20,9 +21,9 @@ void run_as_procedure(Call& call);
 /// overrides how it ends.
 class ProcedureCall : public ReplayTask, private ScriptCaller {
  public:
-  /// It is shared with the thread that encodes a large request.
+  /// The request and its arguments, shared with the background thread that encodes large requests.
   struct Input {
-    Transaction queue;  // owns the arguments
+    Transaction queue;  // Owns the memory of the arguments.
     ProcedureRequest request;
     QuorumSpec quorum;
     bool is_whole_store_counted = false;
@@ -73,14 +74,15 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   Session& session_;
   SessionHub& hub_;
   std::shared_ptr<Input> input_;
-  std::optional<KeyName> key_;  // determines the home partition
-  Footprint footprint_;         // its key is valid only during construction
+  std::optional<KeyName> key_;  // The key that determines the home partition.
+  Footprint footprint_;  // Its key name is valid only during construction.
   bool is_exclusive_;
   uint64_t write_order_;
-  Continuation next_ = nullptr;  // number_done() calls it
+  Continuation next_ = nullptr;  // The method that number_done() calls.
   std::shared_ptr<Value> encoded_;
   std::vector<KeyName> migrating_;
-  uint64_t resend_deadline_ms_ = 0;  // 0 until the request is sent again
+  /// The monotonic deadline for retries, or 0 before the first retry.
+  uint64_t resend_deadline_ms_ = 0;
   uint64_t client_gone_ms_ = 0;
   std::unique_ptr<CommandRunner> local_;
 };

@@ -112,7 +112,7 @@ void ReplayTask::start(Call& call) {
 void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_array) {
   results_ = std::move(results);
   as_array_ = as_array;
-  unpublished_ = 1;  // answers may arrive within the loop
+  unpublished_ = 1;  // The extra count prevents an early reply if responses arrive during the loop.
   for (const CommandResult& result : results_) {
     for (const TracedCommand& traced : result.trace) {
       const std::vector<std::string_view> args(traced.args.begin(), traced.args.end());

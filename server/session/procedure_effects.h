@@ -40,7 +40,7 @@ class ReplayTask : public Task {
   void reply_if_published(Call& call);
 
   std::vector<CommandResult> results_;
-  std::vector<size_t> publishers_;  // the result that each message belongs to
+  std::vector<size_t> publishers_;  // For each published message, the index of its result.
   size_t published_ = 0;
   size_t unpublished_ = 0;
   bool as_array_ = false;

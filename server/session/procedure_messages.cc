@@ -10,7 +10,7 @@ namespace kindred {
 
 namespace {
 
-/// A text up to this size is cheaper to send every time than to send on demand.
+/// A script up to this size is cheaper to send every time than to send on demand.
 constexpr size_t kInlineScriptBytesMax = 256;
 
 uint8_t read_database_number(ByteReader& reader) {

@@ -37,19 +37,22 @@ struct ProcedureRequest {
   uint64_t id = 0;
   /// The request runs only if the leader has completed the one with this id. 0 means no condition.
   uint64_t predecessor = 0;
-  uint64_t layout_digest = 0;   // KeyLayout::digest() at the client's node
-  uint32_t wanted_changes = 0;  // see kWantChangedKeys
-  uint32_t seed = 0;            // for math.random
-  bool is_first = false;        // all earlier commands of the connection have been answered
-  /// The unanswered ones are all its predecessors, so it may use partitions that it did not
-  /// declare.
+  uint64_t layout_digest = 0;  // The KeyLayout::digest() of the client's node.
+  uint32_t wanted_changes = 0;  // A bit mask of the changes to report; see kWantChangedKeys.
+  uint32_t seed = 0;  // The seed for math.random.
+  bool is_first = false;  // Whether all earlier commands of the connection have been answered.
+  /// Whether all unanswered commands of the connection are predecessors of this request. If so, it
+  /// may use partitions that it did not declare.
   bool is_ordered = false;
-  bool needs_overlay = false;  // it may call SCAN or DBSIZE after a write; see StoreOverlay
+  /// Whether the procedure may call SCAN or DBSIZE after a write; see StoreOverlay.
+  bool needs_overlay = false;
   bool is_transaction = false;
-  bool traces = false;     // MONITOR or CLIENT TRACKING needs the commands that scripts call
-  std::string user_rules;  // empty if commands need no ACL check
+  /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
+  bool traces = false;
+  std::string user_rules;  // The user's ACL rules, or empty if no check is needed.
   std::vector<WatchedKey> watched;
-  std::vector<KeyName> migrated;  // keys that TOGETHER has already moved, in ascending order
+  /// The keys that a TOGETHER migration has already moved, in ascending order.
+  std::vector<KeyName> migrated;
   std::vector<ProcedureCommand> commands;
 };
 
@@ -57,19 +60,19 @@ struct ProcedureRequest {
 struct TracedCommand {
   const CommandSpec* spec = nullptr;
   uint8_t database = 0;
-  bool is_denied = false;  // by the user's ACL rules
+  bool is_denied = false;  // Whether the user's ACL rules denied the command.
   std::vector<std::string> args;
 };
 
 /// A large string in a reply. It travels beside the reply, so that it is not copied.
 struct DetachedBulk {
   static constexpr std::string_view kPlaceholder = "$0\r\n\r\n";
-  size_t offset = 0;  // of the placeholder in the reply
+  size_t offset = 0;  // The position of the placeholder in the reply.
   Value value;
 };
 
 struct CommandResult {
-  Value reply;  // in RESP
+  Value reply;  // The RESP-encoded reply.
   std::vector<TracedCommand> trace = {};
   std::vector<DetachedBulk> bulks = {};
 };
@@ -78,7 +81,7 @@ struct CommandResult {
 struct CallCount {
   CommandId command{};
   uint64_t count = 0;
-  std::string error_prefix;  // empty for the calls that succeeded
+  std::string error_prefix;  // Empty for the calls that succeeded.
 };
 
 struct ProcedureResult {
@@ -86,23 +89,27 @@ struct ProcedureResult {
   enum class Status : uint8_t {
     kDone,
     kWatchFailed,
-    kAborted,  // the last reply is the error
-    kResend,   // send it again with its scripts' texts, once it is the connection's first command
-    kKeysMigrate,  // the same, after `keys` have been migrated
-    kRefused,      // it cannot run atomically; see `error`
-    kFlushes,      // a script calls FLUSHDB or a similar command, which cannot be rolled back
-    kNeedsLeader,  // a run at the client's node has reached `keys`; this status is never sent
+    kAborted,  // A script was aborted, and the last reply contains the error.
+    /// The request must be sent again, with its script sources, once all earlier commands have been
+    /// answered.
+    kResend,
+    kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
+    kRefused,  // The request cannot run atomically; see `error`.
+    kFlushes,  // A script calls FLUSHDB or a similar command, which cannot be rolled back.
+    /// A run at the client's node has accessed `keys` and must move to their leader. This status is
+    /// never sent over the network.
+    kNeedsLeader,
   };
 
   Status status = Status::kDone;
   std::vector<CommandResult> commands;
-  /// With kDone: the changed keys if they are wanted. The key that was written last is always at
-  /// the end.
+  /// If the status is kDone, the changed keys. The key that was written last is always at the end,
+  /// and the others are included only on request.
   std::vector<KeyName> keys;
   std::vector<KeyEvent> events;
   uint64_t hits = 0;
   uint64_t misses = 0;
-  bool is_confined = true;  // it used only declared keys, and published nothing
+  bool is_confined = true;  // Whether the procedure used only declared keys and published nothing.
   bool is_trace_complete = true;
   bool uses_whole_store = false;
   std::string error;

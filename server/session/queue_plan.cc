@@ -67,13 +67,14 @@ class SegmentPlanner {
       database_ = static_cast<uint8_t>(number);
     } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
       version_ = static_cast<RespVersion>(number);
-      if (command.args.size() > 2) {  // its options may fail
+      // HELLO's options may fail, which leaves the protocol version unchanged.
+      if (command.args.size() > 2) {
         affects_replies_ = version_ != command.version ? &spec : affects_replies_;
         add_prerequisite(spec);
       }
     } else if (spec.id == CommandId::kAuth || spec.id == CommandId::kScriptFlush ||
                spec.has(CommandFlag::kWrite)) {
-      add_prerequisite(spec);  // the remaining writes are those of FUNCTION
+      add_prerequisite(spec);  // The only writes that reach this point are FUNCTION subcommands.
     }
   }
 

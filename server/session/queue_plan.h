@@ -13,16 +13,16 @@ class Session;
 /// Describes a segment of a MULTI queue, which runs as one procedure. A queue without a flush or
 /// SWAPDB usually is a single segment.
 struct QueuePlan {
-  Footprint footprint;  // includes the watched keys
+  Footprint footprint;  // Includes the watched keys.
   /// The commands that the leader runs, with their queue positions. The others run after the
   /// commit.
   std::vector<std::pair<size_t, ProcedureCommand>> commands;
-  size_t end = 0;  // the position at which the next segment starts
+  size_t end = 0;  // The queue position at which the next segment starts.
   /// A command that would have to take effect in the middle of the procedure, or null.
   const CommandSpec* obstacle = nullptr;
   bool uses_whole_store = false;
   bool needs_overlay = false;
-  bool has_other_effects = false;  // PUBLISH, for example
+  bool has_other_effects = false;  // Whether a keyless command such as PUBLISH has visible effects.
   bool changes_tracking = false;
 };
 

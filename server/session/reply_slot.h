@@ -17,64 +17,66 @@ class Call;
 class Task;
 struct ReplySlot;
 
-/// Writes the reply to a command of one operation. Called once, with the slot as the handler left
-/// it.
+/// Writes the reply of a single-operation command. It is called once, and can read the values that
+/// the handler stored in the reply slot.
 using OutcomeRenderer = void (*)(Call& call, Outcome& outcome);
 
-/// The place of one reply among those of its connection, from the start of its command until the
-/// reply is in the output.
+/// Holds a command's position in its connection's reply order, from the start of the command until
+/// its reply is in the output buffer.
 struct ReplySlot {
   ReplySlot();
   ~ReplySlot();
   ReplySlot(ReplySlot&&) noexcept;
   ReplySlot& operator=(ReplySlot&&) noexcept;
 
-  /// Ready for the next command; keeps what memory is worth keeping.
+  /// Clears the slot for the next command, keeping small buffers allocated.
   void reset();
 
   const CommandSpec* spec = nullptr;
-  OutcomeRenderer render = nullptr;     // a command of one operation
-  std::unique_ptr<Task> replaced_task;  // a procedure that fell back; it owns the arguments
-  std::unique_ptr<Task> task;           // a command of more
-  int64_t number = 0;                   // the handler's note to its renderer
-  uint32_t timeout_ms = 0;              // of the request, for its errors; 0: as configured
-  uint16_t flags = 0;                   // another one: bits of the handler's own
-  bool ready = false;                   // the reply is written
-  bool suppressed = false;              // CLIENT REPLY OFF or SKIP: runs, says nothing
+  OutcomeRenderer render = nullptr;  // Set for a command that submits a single operation.
+  /// The task of a procedure that fell back to non-atomic execution. It still owns the arguments.
+  std::unique_ptr<Task> replaced_task;
+  std::unique_ptr<Task> task;  // Set for a command that runs as a task.
+  int64_t number = 0;  // A value that the handler passes to its renderer.
+  uint32_t timeout_ms = 0;  // The timeout to report in errors, or 0 for the configured one.
+  uint16_t flags = 0;  // Flags that the handler passes to its renderer.
+  bool ready = false;  // Whether the reply has been written.
+  bool suppressed = false;  // Whether CLIENT REPLY OFF or SKIP discards the reply.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
-  std::string shown;  // the arguments as SLOWLOG shows them, while the command waits
-  std::string key;    // where the renderer needs it (contexts are bound to their key)
-  ReplyBuffer early;  // the reply, while others before it are waited for
-  std::unique_ptr<LargeReplies> early_large;  // that belong into it; null: none
+  std::string shown;  // The arguments, saved for SLOWLOG while the command is in flight.
+  std::string key;  // The key, if the renderer needs it to encode a causal context.
+  ReplyBuffer early;  // Holds the reply while earlier replies are still pending.
+  std::unique_ptr<LargeReplies> early_large;  // The large values of `early`, or null.
 };
 
-/// A connection's replies in the order of their commands: a ring that grows as it is needed.
+/// A growable ring buffer of a connection's reply slots, in command order.
 class ReplySlots {
  public:
   bool empty() const { return head_ == tail_; }
   uint32_t size() const { return tail_ - head_; }
   uint32_t head() const { return head_; }
-  /// Without what the slots point to.
+  /// Returns the size of the slot array, excluding memory that the slots point to.
   size_t capacity_bytes() const { return slots_.capacity() * sizeof(ReplySlot); }
 
-  /// Appends a slot and returns its sequence number. References to slots end. At most kSlotsMax.
+  /// Appends a slot and returns its sequence number. This invalidates references to slots. At most
+  /// kSlotsMax slots may be in use.
   uint32_t push();
-  /// Takes back the slot pushed last.
+  /// Removes the most recently pushed slot.
   void unpush();
   /// Frees the first slot.
   void pop();
-  /// `sequence` or its low bits as a token carries them.
+  /// Returns the slot for a sequence number, or for its low bits as stored in a token.
   ReplySlot& at(uint32_t sequence) { return slots_[sequence & (slots_.size() - 1)]; }
   const ReplySlot& at(uint32_t sequence) const { return slots_[sequence & (slots_.size() - 1)]; }
-  /// The whole sequence number of a slot in use, from its low bits.
+  /// Reconstructs the full sequence number of an active slot from its low bits.
   uint32_t sequence_of(uint32_t low_bits) const;
   bool in_use(uint32_t sequence) const { return sequence - head_ < size(); }
 
  private:
   void grow();
 
-  std::vector<ReplySlot> slots_;  // a power of two
+  std::vector<ReplySlot> slots_;  // The size is a power of two.
   uint32_t head_ = 0;
   uint32_t tail_ = 0;
 };

@@ -9,48 +9,49 @@
 
 namespace kindred {
 
-/// Hints that a node keeps for one other (RING HINTS).
+/// The hints that a node stores for one target node, as shown by RING HINTS.
 struct HintFigure {
   NodeId target = 0;
   uint64_t hints = 0;
   uint64_t bytes = 0;
-  uint64_t oldest_ms = 0;  // age of the oldest one
+  uint64_t oldest_ms = 0;  // The age of the oldest hint.
 };
 
-/// A copy at a node that is not whole, or goes (RING TRANSFERS).
+/// A local replica that is bootstrapping or being handed off, as shown by RING TRANSFERS.
 struct TransferFigure {
   uint16_t partition = 0;
-  std::string_view copy;  // "filling", "arriving", "departing"; a constant
-  NodeId source = 0;      // read from just now; 0: none
-  uint64_t keys = 0;      // since its work began, as bytes
+  /// The replica's state, a string literal: "filling", "arriving" or "departing".
+  std::string_view copy;
+  NodeId source = 0;  // The node that data is currently read from, or 0 for none.
+  uint64_t keys = 0;  // The keys transferred so far.
   uint64_t bytes = 0;
 };
 
-/// What comparing a copy with those of all other owners came to (RING REPAIR).
+/// The result of comparing a replica with the partition's other replicas, for RING REPAIR.
 struct RepairFigure {
   uint16_t partition = 0;
-  bool is_complete = false;  // compared with each of them
-  uint64_t exchanges = 0;    // that came to their end
+  bool is_complete = false;  // Whether every other replica was compared.
+  uint64_t exchanges = 0;  // The number of completed anti-entropy exchanges.
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;
   uint64_t bytes = 0;
 };
 
-/// What a member's part of a backup came to (RING BACKUP).
+/// One member's result of RING BACKUP.
 struct BackupFigure {
   std::string node;
-  std::string error;      // empty: complete
-  std::string directory;  // on its machine
+  std::string error;  // Empty if the backup succeeded.
+  std::string directory;  // The backup's path on that member's machine.
 };
 
-/// What a node counts about the ring, of all its workers.
+/// A node's ring metrics, summed over its workers.
 struct RingFigures {
-  std::vector<HintFigure> hints;  // one a target
+  std::vector<HintFigure> hints;  // One entry for each target node.
   std::vector<TransferFigure> transfers;
-  std::vector<RepairFigure> repairs;  // of those that were asked for
-  std::vector<BackupFigure> backups;  // the same
-  uint64_t copies = 0;                // of partitions, here
-  uint64_t data_bytes = 0;            // that they take
+  std::vector<RepairFigure> repairs;  // Filled only for RING REPAIR.
+  std::vector<BackupFigure> backups;  // Filled only for RING BACKUP.
+  uint64_t copies = 0;  // The number of partition replicas on this node.
+  uint64_t data_bytes = 0;  // The total size of those replicas.
 
   void add(const RingFigures& other);
 };

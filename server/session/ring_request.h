@@ -5,15 +5,15 @@
 
 namespace kindred {
 
-/// A ring change as a client asks for it.
+/// A client's request to change the ring.
 struct RingRequest {
   enum Kind : uint8_t { kJoin, kLeave, kRemove, kReplace, kCommit, kClear };
 
   Kind kind = kCommit;
-  std::string node;         // name, host:peerport or id; empty: the node that is asked
-  std::string replacement;  // kReplace: the new one's host:peerport
-  bool now = false;         // committed at once, not staged
-  bool force = false;       // kRemove: without a majority
+  std::string node;  // A node's name, host:peerport or id. Empty means this node.
+  std::string replacement;  // The new node's host:peerport, for kReplace.
+  bool now = false;  // Whether to commit the change immediately instead of staging it.
+  bool force = false;  // Whether kRemove may proceed without a majority.
 };
 
 }  // namespace kindred

@@ -13,44 +13,44 @@ namespace kindred {
 
 class Call;
 
-/// The ring as commands show it, as of one moment.
+/// A snapshot of the ring, from which commands build their replies.
 struct RingView {
-  const ClusterDocument* cluster = nullptr;  // null: in none yet
+  const ClusterDocument* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
   std::vector<MemberStatus> statuses;
-  uint64_t mono_ms = 0;  // now, as NodeService::mono_ms() counts
+  uint64_t mono_ms = 0;  // The monotonic time of the snapshot.
 
   bool is_up(NodeId id) const;
-  /// A member's name; its id where it has none or is no member.
+  /// Returns the member's name, or its id if it is unnamed or not a member.
   std::string name_of(NodeId id) const;
 };
 
 [[nodiscard]] RingView ring_view(Call& call);
-/// Of a member among `statuses`; as of one never heard where it isn't there.
+/// Returns the member's entry in `statuses`, or a default status if it has none.
 [[nodiscard]] MemberStatus status_of(std::span<const MemberStatus> statuses, NodeId id);
 
-/// An array of maps: the nodes that a partition's keys live on and those that stand in for them, in
-/// order. While the partition moves, its next owners follow its present ones.
+/// Writes a partition's replicas and then its fallback nodes, as an array of maps. While the
+/// partition moves, the arriving or departing replicas follow the serving ones.
 void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIndex partition);
 
-/// RING MEMBERS: an array of maps.
+/// Writes the reply to RING MEMBERS, an array of maps.
 void write_members(ReplyWriter& reply, const RingView& view);
 
-/// What RING STATUS tells beside the ring.
+/// The values that RING STATUS reports in addition to the ring.
 struct RingStatusFacts {
   uint64_t read_quorum = 0;
   uint64_t write_quorum = 0;
   bool sloppy_quorum = false;
-  uint64_t hints = 0;  // kept here
+  uint64_t hints = 0;  // The number of hints stored on this node.
 };
-/// RING STATUS: an array of one map.
+/// Writes the reply to RING STATUS, an array that contains one map.
 void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts);
-/// All hints of `figures`.
+/// Returns the total number of hints for all target nodes.
 uint64_t hint_count(const RingFigures& figures);
 
 void write_text_field(ReplyWriter& reply, std::string_view name, std::string_view value);
 void write_number_field(ReplyWriter& reply, std::string_view name, uint64_t value);
-/// A field whose value is an array of members' names.
+/// Writes a map field whose value is an array of member names.
 void write_names(ReplyWriter& reply, const RingView& view, std::string_view name,
                  std::span<const NodeId> nodes);
 

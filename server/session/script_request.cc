@@ -116,7 +116,8 @@ bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
     if (request->script == nullptr || request->script->sha != request->sha) {
       return false;
     }
-    static_cast<void>(scripts.store().add(request->script));  // it also runs if the cache is full
+    // The script runs even if the cache is full.
+    static_cast<void>(scripts.store().add(request->script));
   }
   return scripts.engine().compile(*request->script, &error);
 }

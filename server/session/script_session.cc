@@ -9,8 +9,9 @@ namespace kindred {
 
 ScriptSession::ScriptSession(Session& session) : session_(session) {
   session_.script_ = this;
-  session_.changed_ = true;  // no driver sends its output
-  ++session_.depth_;         // only poll() frees its reply slot
+  // Keeps the session off the hub's list of sessions with output to send.
+  session_.changed_ = true;
+  ++session_.depth_;  // Prevents the session from freeing its reply slot before poll() does.
 }
 
 ScriptSession::~ScriptSession() {
@@ -21,7 +22,7 @@ ScriptSession::~ScriptSession() {
 void ScriptSession::begin(Setup setup) {
   setup_ = std::move(setup);
   session_.user_ = std::move(setup_.user);
-  session_.is_limited_ = false;  // the limits were applied to the request as a whole
+  session_.is_limited_ = false;  // Rate limits were applied to the request as a whole.
   session_.info_.id = setup_.client_id;
   session_.is_in_procedure_ = setup_.keys != nullptr;
   session_.script_began_ms_ = setup_.keys != nullptr ? setup_.keys->now_ms() : 0;
@@ -66,7 +67,8 @@ void ScriptSession::execute(const Operation& operation, uint32_t part) {
   if (is_awaited_) {
     setup_.wake();  // The command is back from another thread, but only poll() may use the keys.
   } else if (!blocked_.empty()) {
-    static_cast<void>(setup_.keys->open(operation.key));  // it loads together with the others
+    // Start loading this key in parallel with the ones that are already blocked.
+    static_cast<void>(setup_.keys->open(operation.key));
   } else if (auto outcome = setup_.keys->run(*slot().spec, operation)) {
     return deliver(part, *outcome);
   }

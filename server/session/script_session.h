@@ -15,14 +15,14 @@ namespace kindred {
 class KeyAccess;
 
 /// Runs the commands of a script or procedure one at a time through their ordinary handlers. It
-/// wraps a session of the hub that has no connection. One thread.
+/// wraps an internal session, which has no connection. Not thread-safe.
 class ScriptSession {
  public:
   struct Setup {
     std::shared_ptr<const User> user;
     uint64_t client_id = 0;
-    KeyAccess* keys = nullptr;        // executes the operations; if null, the node does
-    std::function<void()> wake = {};  // called when a reply arrives after run() has returned
+    KeyAccess* keys = nullptr;  // Executes the operations. If null, they are submitted to the node.
+    std::function<void()> wake = {};  // Called when a reply arrives after run() has returned.
   };
 
   /// `session` comes from SessionHub::open_internal().
@@ -49,7 +49,7 @@ class ScriptSession {
   const Operation* blocked_operation() const {
     return blocked_.empty() ? nullptr : &blocked_.front().operation;
   }
-  /// Valid until the next run().
+  /// Returns the RESP reply, which is valid until the next run().
   std::string_view reply() const { return session_.writer_.view(); }
   /// The large strings that reply() omits. Only commands of a procedure have any, and not for Lua.
   std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
@@ -62,7 +62,7 @@ class ScriptSession {
 
  private:
   struct Blocked {
-    std::string name;  // the operation's key views it
+    std::string name;  // The storage for the operation's key name.
     Operation operation;
     uint32_t part = 0;
   };
@@ -75,7 +75,7 @@ class ScriptSession {
   Setup setup_;
   std::list<Blocked> blocked_;
   std::vector<DetachedBulk> bulks_;
-  bool is_awaited_ = false;  // poll() has found that the node owes an answer
+  bool is_awaited_ = false;  // Whether poll() has found a response from the node outstanding.
 };
 
 }  // namespace kindred

@@ -16,10 +16,10 @@ namespace kindred {
 
 namespace {
 
-/// Requests parsed ahead, so that their keys can be brought near before the first one runs.
+/// Up to this many requests are parsed at once, so that their keys can be prefetched together.
 constexpr size_t kBatchMax = 32;
-/// The (sub)command that a request names; the container where the subcommand is unknown; null where
-/// the command is.
+/// Returns the command or subcommand that a request names. Returns the parent command if the
+/// subcommand is unknown, and null if the command is unknown.
 const CommandSpec* find_spec(std::span<const std::string_view> args) {
   const CommandSpec* spec = find_command(args[0]);
   if (spec != nullptr && spec->is_container() && args.size() > 1) {
@@ -29,13 +29,14 @@ const CommandSpec* find_spec(std::span<const std::string_view> args) {
   return spec;
 }
 
-/// Commands that run at once although a MULTI is open.
+/// Returns whether the command runs immediately inside MULTI instead of being queued.
 bool breaks_queue(CommandId id) {
   return id == CommandId::kExec || id == CommandId::kDiscard || id == CommandId::kMulti ||
          id == CommandId::kQuit || id == CommandId::kReset || id == CommandId::kWatch;
 }
 
-/// Commands of a RESP2 connection that listens: its replies and its messages look alike.
+/// Returns whether a subscribed RESP2 connection may run the command. Other replies could not be
+/// distinguished from pub/sub messages.
 bool fits_listening(CommandId id) {
   switch (id) {
     case CommandId::kSubscribe:
@@ -53,7 +54,7 @@ bool fits_listening(CommandId id) {
   }
 }
 
-/// Of how many bytes is known only to who has them.
+/// Returns whether the reply may contain stored data, whose size is not known in advance.
 bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_view> args) {
   switch (spec.id) {
     case CommandId::kExec:
@@ -69,7 +70,7 @@ bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_v
   }
 }
 
-/// What CLIENT PAUSE WRITE holds back: whatever may change something at other nodes or clients.
+/// Returns whether CLIENT PAUSE WRITE delays the command, because it may write or publish.
 [[gnu::noinline]] bool may_write(const CommandSpec* spec, const Transaction& transaction) {
   if (spec == nullptr) {
     return false;
@@ -86,8 +87,8 @@ bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_v
 
 }  // namespace
 
-/// Replies move to the output when the outermost entry ends, so that no slot goes away under a
-/// handler or task whose question was answered at once.
+/// Tracks the nesting depth of handler calls. Reply slots are freed only after the outermost call,
+/// so a synchronous response cannot free the slot of a handler that is still running.
 class SessionEntry {
  public:
   explicit SessionEntry(uint16_t& depth) : depth_(depth) { ++depth_; }
@@ -141,7 +142,7 @@ KeyRef Session::key(std::string_view name) const {
 // --- parsing and executing ---
 
 void Session::process() {
-  require(depth_ == 0, "a session is entered by its driver only between its steps");
+  require(depth_ == 0, "Session::process() must not be called from a handler");
   if ((closed_ || killed_) && !transaction_.running()) {
     return;
   }
@@ -162,7 +163,7 @@ void Session::process() {
   changed();
 }
 
-/// False: stalled, with something left to execute.
+/// Executes commands. Returns false if the session stalled with commands left to execute.
 bool Session::run() {
   while (!closing_ || transaction_.running()) {
     if (is_held_ || yields_) {
@@ -189,7 +190,8 @@ bool Session::run() {
   return true;
 }
 
-/// Nothing is parsed while a task reads its arguments where they were received.
+/// Returns whether a task still reads its arguments from the receive buffer. Parsing must wait
+/// until it has finished.
 bool Session::arguments_are_held() {
   if (slots_.empty()) {
     return false;
@@ -198,8 +200,8 @@ bool Session::arguments_are_held() {
   return last.task != nullptr && last.task->holds_arguments();
 }
 
-/// What changes everything waits for all before it, and is waited for by all behind it (FLUSHALL,
-/// CONFIG SET).
+/// Returns whether a barrier command such as FLUSHALL or CONFIG SET is in flight. Later commands
+/// must wait for it.
 bool Session::is_held_up() {
   if (slots_.empty()) {
     return false;
@@ -209,7 +211,7 @@ bool Session::is_held_up() {
          last.procedure.bytes == 0;
 }
 
-/// Parses what has been read. False: nothing more for now.
+/// Parses the next batch of requests. Returns false if no complete request is available.
 bool Session::parse_batch() {
   if (const ParseStatus status = parse_requests();
       batch_.empty() && status != ParseStatus::kNeedMore) {
@@ -221,7 +223,8 @@ bool Session::parse_batch() {
   return !batch_.empty();
 }
 
-/// Fills the batch anew. Returns what the parser said last; an error it says again next time.
+/// Refills the batch and returns the parser's last status. The parser repeats an error on the next
+/// call.
 [[gnu::noinline, gnu::flatten]] ParseStatus Session::parse_requests() {
   batch_.clear();
   batch_args_.clear();
@@ -247,7 +250,7 @@ void Session::add_to_batch(std::span<const std::string_view> args) {
     const auto first = static_cast<size_t>(parsed.spec->keys.first);
     if (first != 0 && first < args.size()) {
       parsed.has_key = true;
-      // In place: a copy would wait for the narrow stores that made it.
+      // Construct the key in place, because copying it would cause a store-forwarding stall.
       new (&parsed.key) KeyRef(hub_.layout().client_key(database_, args[first]));
     }
   }
@@ -260,14 +263,14 @@ bool Session::has_room() const {
   return slots_.size() < settings.in_flight_max && (is_little_unread || !output_is_full());
 }
 
-/// How long an answer is shows only once it is here, so those that may be long are asked for by the
-/// measure of the last ones.
+/// A reply's size is unknown until it arrives, so the sizes of recent replies determine how many
+/// commands with potentially large replies may be in flight.
 bool Session::has_room_for_answer(const CommandSpec& spec,
                                   std::span<const std::string_view> args) const {
   return slots_.size() < long_replies_ || !may_answer_at_length(spec, args);
 }
 
-/// False: stalled, to be tried again.
+/// Executes the next parsed request. Returns false if it has to be retried later.
 [[gnu::noinline, gnu::flatten]] bool Session::execute_next() {
   if (!has_room()) {
     return false;
@@ -291,7 +294,7 @@ bool Session::has_room_for_answer(const CommandSpec& spec,
   return true;
 }
 
-/// Answers a request that may not run and returns true.
+/// If the request may not run, writes an error reply and returns true.
 bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> args) {
   if (spec == nullptr) {
     reject(nullptr, unknown_command_error(args));
@@ -311,7 +314,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   } else if (!hub_.ready() && spec->needs_cluster) {
-    reject(spec, "LOADING Kindred is founding or joining a cluster");
+    reject(spec, "LOADING Kindred is forming or joining a cluster");
   } else if (hub_.is_stopping() && (spec->needs_cluster || spec->id == CommandId::kExec)) {
     reject(spec, error_text::kStopping);
   } else {
@@ -338,14 +341,15 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
     ++hub_.stats().of(spec->id).rejected;
   }
   open_reply(sequence).error(text);
-  // Not counted for the user's limit, or whoever tries again too soon would never be let through.
+  // Rejections do not count towards the user's rate limit. Otherwise a client that retries too
+  // quickly would never get through.
   const bool is_limited = std::exchange(is_limited_, false);
   close_reply(sequence);
   is_limited_ = is_limited;
   flush_ready();
 }
 
-/// A queue is as bounded as the buffer that its commands came through.
+/// Queues a command for EXEC. The queue is limited by client-query-buffer-limit.
 [[gnu::noinline]] void Session::queue(const CommandSpec& spec,
                                       std::span<const std::string_view> args) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
@@ -361,7 +365,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   flush_ready();
 }
 
-/// False: something in flight is in the way, nothing was done.
+/// Starts a command. Returns false, without side effects, if it must wait for commands in flight.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
   if (!has_room_for_answer(spec, args) ||
@@ -386,7 +390,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
-  // A script is shown before what it runs.
+  // MONITOR shows a script before the commands that it calls.
   const bool is_shown_first = was_monitored && spec.group == "scripting";
   if (is_shown_first) {
     show_to_monitors(spec, args);
@@ -403,7 +407,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
     skip_reply_ = skipped;
     return false;
   }
-  // EXEC is shown behind what it runs, as in Redis.
+  // MONITOR shows EXEC after the queued commands, as in Redis.
   const bool shown_later =
       spec.id == CommandId::kExec && (transaction_.running() || !slots_.at(sequence).ready);
   if (was_monitored && !is_shown_first && !shown_later) {
@@ -436,7 +440,7 @@ void Session::skip_next_reply() {
   }
 }
 
-// --- answers ---
+// --- responses from the service ---
 
 void Session::note_asked() {
   ++asked_;
@@ -447,7 +451,7 @@ template <typename Tell>
 void Session::answered(const TokenParts& token, Tell tell) {
   const uint32_t sequence = slots_.sequence_of(token.slot);
   require(slots_.in_use(sequence) && !slots_.at(sequence).ready,
-          "an answer finds the reply that waits for it");
+          "a response must belong to a pending reply slot");
   {
     const SessionEntry entry(depth_);
     Call call(*this, sequence, {}, nullptr);
@@ -523,13 +527,13 @@ void Session::tell_waiter(const std::function<void(Waiter&, Call&)>& tell) {
 }
 
 void Session::woken(const TokenParts& token) {
-  // What comes late may be about a command before this one.
+  // A late wake-up may belong to an earlier command.
   if (waiter_ != nullptr && slots_.sequence_of(token.slot) == slots_.head()) {
     answered(token, [&](Call& call, ReplySlot&) { waiter_->woken(call, token.part); });
   }
 }
 
-// --- life ---
+// --- connection lifecycle ---
 
 bool Session::wants_read() const {
   return !is_ending() && (!stalled_ || output_is_full() || waiter_ != nullptr || reads_on_);

@@ -37,25 +37,25 @@ struct RingFigures;
 struct SessionSettings;
 struct Tracker;
 
-/// What CLIENT tells of a connection.
+/// The connection details that CLIENT LIST and CLIENT INFO report.
 struct ClientInfo {
   uint64_t id = 0;
-  std::string peer_address;  // "127.0.0.1:50000"
+  std::string peer_address;  // For example, "127.0.0.1:50000".
   std::string local_address;
   std::string name;
   std::string lib_name;
   std::string lib_version;
   std::string user = "default";
-  uint64_t created_ms = 0;  // cluster clock, as last_active_ms
+  uint64_t created_ms = 0;  // This and `last_active_ms` use the cluster clock.
   uint64_t last_active_ms = 0;
   const CommandSpec* last_command = nullptr;
   int file_descriptor = -1;
 };
 
-/// One client's connection without its socket: bytes in, bytes out. The driver reads into
-/// writable(), says commit() and process(), and sends output(). Commands run in order; those that
-/// may, overlap; replies leave in the order of their commands.
-/// One owner (the SessionHub), one thread.
+/// The protocol state of one client connection, without the socket. The worker reads into
+/// writable(), calls commit() and process(), and sends output(). Commands start in order and may
+/// overlap, but replies are always sent in command order. The SessionHub owns the session, and only
+/// the worker's thread may use it.
 class Session final : private LargeBulkSender {
  public:
   Session(SessionHub& hub, SessionId id, ClientInfo info);
@@ -65,109 +65,109 @@ class Session final : private LargeBulkSender {
 
   SessionId id() const { return id_; }
 
-  // --- the driver's side ---
+  // --- Interface for the worker's socket I/O ---
 
-  /// Where to read() into; only while wants_read(). Valid until process().
+  /// Returns the buffer for the next socket read, valid until process(). Requires wants_read().
   [[nodiscard]] std::span<char> writable(size_t min_bytes) {
     return reads_ahead() ? waiting_input_.writable() : parser_.writable(min_bytes);
   }
-  /// The first `size` bytes of the last writable() are filled.
+  /// Records that `size` bytes were read into the buffer from writable().
   void commit(size_t size);
-  /// Parses what was read, unless something waits before it, and adds its keys to `keys`. So those
-  /// of many clients can be brought near together. process() must follow before anything more is
-  /// read.
+  /// If the session is idle, parses its input and appends the keys to `keys`, so that the keys of
+  /// many clients can be prefetched together. Call process() before reading more input.
   void parse_ahead(std::vector<KeyRef>* keys);
-  /// Parses and executes what was read, as far as nothing has to be waited for, and no more of it
-  /// than others can wait for.
+  /// Parses and executes buffered input until it runs out, a command has to wait, or the session
+  /// must yield to other clients.
   void process();
-  /// The client sends nothing more. What it has sent is executed and answered, then the session
-  /// wants to be closed.
+  /// Records that the client has closed its sending side. The session answers the commands received
+  /// so far and then asks to be closed.
   void end_input();
-  /// Bytes to send now; more may follow them at once. Valid until process(), consumed() or any
-  /// answer of the service.
+  /// Returns the next chunk of bytes to send. The view is valid until process(), consumed() or any
+  /// response from the service.
   std::string_view output() const {
     return killed_ || is_held_ ? std::string_view()
                                : large_replies_.next(writer_.view(), sent_bytes_);
   }
   void consumed(size_t size);
-  /// The size of the large value that output() is a part of, or that is being read; 0: none.
+  /// These return the size of the large value that is being sent or received, or 0 if there is
+  /// none.
   size_t leaving_value_bytes() const { return large_replies_.next_value_bytes(sent_bytes_); }
   size_t arriving_value_bytes() const { return parser_.arriving_bytes(); }
-  /// So much of what was consumed has not arrived, as far as the driver can tell.
+  /// Records how many bytes were written to the socket but have not reached the client yet.
   void note_undelivered(size_t bytes);
-  /// False while earlier commands wait for answers: stop reading. Where they wait for the client to
-  /// take replies it is true, as a client may send all before it reads any. True again is told
-  /// through SessionHub::take_changed().
+  /// Returns whether the worker should read from the socket. Reading stops while commands wait for
+  /// the node. It continues while they wait for the client to read replies, because a client may
+  /// send a whole pipeline first. SessionHub::take_changed() reports when the result may have
+  /// changed.
   bool wants_read() const;
-  /// True when the connection is to be closed now: everything that is still to be said is sent, or
-  /// killed(): then without waiting for bytes on their way.
+  /// Returns whether to close the connection now, because the final output has been sent or the
+  /// session was killed. A killed connection is closed without waiting for data in transit.
   bool wants_close() const;
   bool killed() const { return killed_; }
-  /// Why, for the log; empty where the client asked for it.
+  /// Returns the reason to log, or an empty string if the client asked to close.
   std::string_view close_reason() const { return close_reason_; }
-  /// Commands not yet answered.
+  /// Returns the number of unanswered commands.
   size_t in_flight() const { return slots_.size(); }
   size_t memory_bytes() const;
-  /// Gives back the memory of empty buffers, unless something is under way.
+  /// Frees the session's buffers if it is idle.
   void shrink_idle();
-  /// No more is taken from the client; what is left is to answer it.
+  /// Returns whether the session accepts no more input and is only finishing its replies.
   bool is_ending() const { return closing_ || input_ended_; }
-  /// Has look_after() called once a second from now on, until that returns false.
+  /// Makes the hub call look_after() once a second until it returns false.
   void watch();
-  /// Ends a connection that is above a soft limit for too long, or that ends and takes nothing;
-  /// gives back memory. Whether it is to be looked after any longer.
+  /// Frees unused memory, and closes the connection if it has exceeded the soft output limit for
+  /// too long or does not read its final replies. Returns whether the session needs further checks.
   bool look_after();
-  /// Ends the connection once the output so far is sent.
+  /// Closes the connection once the pending output has been sent.
   void start_close(std::string_view reason);
-  /// Ends the connection without sending the rest.
+  /// Closes the connection and discards the pending output.
   void kill(std::string_view reason);
 
-  // --- what commands see ---
+  // --- Interface for command handlers ---
 
   SessionHub& hub() { return hub_; }
   ClientInfo& info() { return info_; }
   const ClientInfo& info() const { return info_; }
   RespVersion resp_version() const { return writer_.version(); }
   void set_resp_version(RespVersion version) { writer_.set_version(version); }
-  /// The number of its database.
+  /// Returns the number of the selected database.
   uint8_t database() const { return database_; }
   void select(uint8_t database);
-  /// KeyLayout::client_key() in that database.
+  /// Returns the KeyLayout::client_key() of `name` in the selected database.
   KeyRef key(std::string_view name) const;
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
   const User& user() const { return *user_; }
   const std::shared_ptr<const User>& shared_user() const { return user_; }
-  /// Whether the client has to log in before anything else. (Once logged in, it stays so.)
+  /// Returns whether the client must authenticate before it runs other commands.
   bool login_needed() const;
   void log_in(std::shared_ptr<const User> user);
-  /// Keeps back all further output, and executes nothing, for a time that grows with each wrong
-  /// password in a row.
+  /// Suspends output and execution for a delay that grows with each consecutive wrong password.
   void note_wrong_password();
-  /// The users have changed. Who logged in as one that is gone, or, with `end_changed`, has other
-  /// rules now, is cut off.
+  /// Applies a change of the ACL users. The client is disconnected if its user was deleted or, with
+  /// `end_changed`, if the user's rules changed.
   void update_user(const Users& users, bool end_changed);
-  /// Records for ACL LOG that `user` was refused something.
+  /// Adds an entry to ACL LOG saying that `user` was denied access to `object`.
   void log_refusal(std::string_view reason, std::string_view object, std::string_view user) {
     log_refusal(reason, object, user,
                 transaction_.queueing() || transaction_.running() ? "multi" : "toplevel");
   }
-  /// The same of a command that a script of its calls.
+  /// Adds an entry to ACL LOG for a command that one of this client's scripts called.
   void log_script_refusal(const Refusal& refusal, const CommandSpec& spec,
                           std::span<const std::string_view> args);
-  /// Whether it runs a script's commands, which wait for no keys.
+  /// Returns whether this is an internal session of a script or procedure. Its commands never block
+  /// on keys.
   bool is_of_script() const { return script_ != nullptr; }
-  /// The same, and not of a queue that runs as a script does.
+  /// Returns whether the current command was called by Lua rather than sent or queued by a client.
   bool is_of_lua() const { return is_of_lua_; }
-  /// Whether its commands are part of an atomic procedure.
+  /// Returns whether the session's commands are part of an atomic procedure.
   bool is_in_procedure() const { return is_in_procedure_; }
   /// The uncommitted changes that SCAN and DBSIZE have to show. It is null outside a procedure.
   const StoreOverlay* store_overlay() const;
   Watches& watches() { return watches_; }
-  /// The client is gone.
+  /// Returns whether the client has disconnected.
   bool is_closed() const { return closed_; }
-  /// The command under way takes long: whether the client is still there shows only to who reads
-  /// on.
+  /// Keeps reading the socket during a long-running command, so that a disconnect is noticed.
   void read_on() {
     if (!reads_on_) {
       reads_on_ = true;
@@ -176,18 +176,19 @@ class Session final : private LargeBulkSender {
   }
   enum class ReplyMode : uint8_t { kOn, kOff };
   void set_reply_mode(ReplyMode mode) { reply_mode_ = mode; }
-  /// The next command runs without a word.
+  /// Suppresses the reply to the next command.
   void skip_next_reply();
-  /// The key that this connection wrote last, for WAIT; empty: none.
+  /// Returns the key that this connection wrote last, for WAIT, or an empty string.
   const std::string& last_written_key() {
     keep_last_written_key();
     return last_written_key_;
   }
   uint8_t last_written_database() const { return last_written_database_; }
-  /// The dot of that write; zero before its answer, and where it changed nothing.
+  /// Returns the dot (version id) of the last write. It is zero if the write is pending or changed
+  /// nothing.
   const Dot& last_written_dot() const { return last_written_dot_; }
-  /// A write is asked for under `token`. `key` must hold until the session's step ends: of a whole
-  /// pipeline one copy is made.
+  /// Records a submitted write for WAIT. The key name must stay valid until the session returns to
+  /// the worker, because only the last name of a pipeline is copied.
   void note_write(const KeyRef& key, const TokenParts& token) {
     last_write_order_ = next_write_order();
     newly_written_key_ = key.key;
@@ -210,39 +211,41 @@ class Session final : private LargeBulkSender {
   /// Whether all unanswered commands are procedures, and have this home partition if one is given.
   bool has_only_procedures(std::optional<uint16_t> home) const;
   PipelineOrder& order() { return order_; }
-  /// Calls number_done() on the command's task in the next turn.
+  /// Calls number_done() on the command's task in the next event loop iteration.
   void wake_task(uint32_t sequence);
-  /// Whether MONITOR or CLIENT TRACKING needs to see each of its commands.
+  /// Returns whether MONITOR or CLIENT TRACKING needs to see each command of this session.
   bool is_observed() const;
   /// Reports a command that one of its scripts called to monitors, tracking and the ACL log.
   void note_script_call(const CommandSpec& spec, std::span<const std::string_view> args,
                         uint8_t database, bool is_denied);
 
-  /// The command under way waits for keys, and is told what happens until it has replied. (Its task
-  /// owns the waiter.)
+  /// Registers the waiter of a blocking command, which receives events until the command replies.
+  /// The command's task owns the waiter.
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
-  /// It has found nothing so far.
+  /// Returns whether the client is blocked on keys.
   bool is_waiting() const { return awaits_ms_ != 0; }
-  /// Its input ended while it waited: it counts as gone, and its later commands that wait take
-  /// nothing.
+  /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
+  /// its remaining blocking commands must not pop any elements.
   bool has_left_a_wait() const { return has_left_a_wait_; }
   void note_left_a_wait() { has_left_a_wait_ = true; }
-  /// Does nothing where no command waits.
+  /// Calls the function with the current waiter. Does nothing if no command is blocked.
   void tell_waiter(const std::function<void(Waiter&, Call&)>& tell);
-  // Pub/sub and MONITOR. What comes out of turn leaves between replies, never within one.
+  // These methods manage pub/sub and MONITOR. Push messages are sent between replies, never inside
+  // one.
   const ListenedNames& listened() const;
   void listen(ListenKind kind, std::string_view name);
   void listen_no_more(ListenKind kind, std::string_view name);
   bool monitors() const { return monitors_; }
   void start_monitoring();
-  /// Null where it keeps no cache (CLIENT TRACKING). The hub's Tracking owns it.
+  /// Returns the CLIENT TRACKING state, which the hub owns, or null if tracking is off.
   Tracker* tracker() const { return tracker_; }
   void set_tracker(Tracker* tracker) { tracker_ = tracker; }
-  /// The last of the commands under way that works on keys.
+  /// Returns the sequence number of the last command in flight that accesses keys.
   std::optional<uint32_t> last_reply_about_keys();
-  /// Whether that command may still answer with something that it has read by now.
+  /// Returns whether the command's reply is still pending and may contain data that was already
+  /// read.
   bool owes_reply(uint32_t sequence) const { return slots_.in_use(sequence) && !is_waiting(); }
-  /// Calls write(ReplyWriter&), which writes whole messages.
+  /// Sends push messages. `write(ReplyWriter&)` must write complete messages.
   template <typename Write>
   void push(Write write) {
     if (closing_) {
@@ -262,7 +265,7 @@ class Session final : private LargeBulkSender {
     changed();
   }
 
-  /// RESET: as just connected, but for address and id.
+  /// Implements RESET, which restores the state of a new connection except for the address and id.
   void reset();
   size_t buffered_input_bytes() const { return parser_.buffered_bytes() + waiting_input_.size(); }
   size_t free_input_bytes() const {
@@ -271,10 +274,10 @@ class Session final : private LargeBulkSender {
   size_t pending_output_bytes() const {
     return writer_.size() - sent_bytes_ + large_replies_.unsent_bytes();
   }
-  /// Ends a connection whose client takes too little of what it is told.
+  /// Closes the connection if its unread output exceeds the limit.
   void check_output_limit();
   [[gnu::noinline]] void enforce_output_limit();
-  /// CLIENT NO-EVICT: whether it may be let go where all clients' buffers are too large.
+  /// Sets whether maxmemory-clients may evict this client (see CLIENT NO-EVICT).
   void set_evictable(bool evictable) { evictable_ = evictable; }
   bool evictable() const { return evictable_; }
 
@@ -284,11 +287,11 @@ class Session final : private LargeBulkSender {
   friend class SessionHub;
 
   struct ParsedRequest {
-    const CommandSpec* spec = nullptr;  // null: unknown
+    const CommandSpec* spec = nullptr;  // Null for an unknown command.
     uint32_t first_arg = 0;
     uint32_t arg_count = 0;
     bool has_key = false;
-    KeyRef key;  // the first one
+    KeyRef key;  // The command's first key.
   };
 
   TokenParts token_of(uint32_t sequence, uint32_t part) const {
@@ -374,77 +377,86 @@ class Session final : private LargeBulkSender {
   SessionHub& hub_;
   SessionId id_;
   ClientInfo info_;
-  std::shared_ptr<const User> user_;  // never null
+  std::shared_ptr<const User> user_;  // Never null.
 
   RequestParser parser_;
-  std::vector<ParsedRequest> batch_;  // parsed out of the last read; views of the parser's buffer
+  /// The parsed requests. Their arguments point into the parser's buffer.
+  std::vector<ParsedRequest> batch_;
   std::vector<std::string_view> batch_args_;
   size_t batch_next_ = 0;
-  size_t turn_requests_ = 0;  // parsed, or taken from a queue, since it last was others' turn
-  InputQueue waiting_input_;  // behind what the parser has
+  size_t turn_requests_ = 0;  // The number of requests handled since the session last yielded.
+  InputQueue waiting_input_;  // Input that has not been passed to the parser yet.
   Transaction transaction_;
   Watches watches_;
 
-  ReplyWriter writer_;               // its buffer is the output
-  size_t sent_bytes_ = 0;            // of it
-  LargeReplies large_replies_;       // that belong into it
-  size_t reply_mark_ = 0;            // where the open reply begins
-  size_t early_bytes_ = 0;           // replies that are ready before others ahead of them
-  uint32_t long_replies_ = 0;        // see SessionSettings::long_replies_first
-  uint64_t over_soft_since_ms_ = 0;  // by mono_ms(); 0: not above the soft limit
+  ReplyWriter writer_;  // Holds the output buffer.
+  size_t sent_bytes_ = 0;  // How much of the output buffer has been sent.
+  LargeReplies large_replies_;  // The large values to interleave with the output buffer.
+  size_t reply_mark_ = 0;  // The buffer offset of the reply that is being written.
+  size_t early_bytes_ = 0;  // The size of finished replies that wait for earlier ones.
+  /// The current limit on commands in flight that may have large replies. See
+  /// SessionSettings::long_replies_first.
+  uint32_t long_replies_ = 0;
+  /// The monotonic time since which the output has exceeded the soft limit, or 0.
+  uint64_t over_soft_since_ms_ = 0;
   size_t undelivered_bytes_ = 0;
-  ClientMemory::Share counted_;  // in the hubs' sum
+  ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   ReplySlots slots_;
   PipelineOrder order_;
-  uint64_t document_changes_ = 0;  // the hub's count when keys were last mapped to partitions
-  bool has_stale_routes_ = false;  // commands from before that may be in flight
-  uint32_t asked_ = 0;             // questions to the service not yet answered
+  /// The hub's count of configuration changes when keys were last mapped to partitions.
+  uint64_t document_changes_ = 0;
+  /// Whether commands that were routed under an older configuration may be in flight.
+  bool has_stale_routes_ = false;
+  uint32_t asked_ = 0;  // The number of outstanding service requests.
   Waiter* waiter_ = nullptr;
-  uint64_t awaits_ms_ = 0;  // SessionHub::await_time()
+  uint64_t awaits_ms_ = 0;  // The timer set by SessionHub::await_time(), or 0 if not blocked.
 
   // These are set in an internal session, which runs the commands of scripts and procedures.
-  ScriptSession* script_ = nullptr;  // invalid once the session is closed
+  ScriptSession* script_ = nullptr;  // Invalid once the session is closed.
   bool is_in_procedure_ = false;
   bool is_of_lua_ = false;
   uint64_t script_began_ms_ = 0;
 
-  std::unique_ptr<ListenedNames> listened_;  // null: to nothing, ever
-  ReplyBuffer pushed_;                       // out of turn, while a reply is written
-  LargeReplies pushed_large_;                // that belong into it
-  LargeReplies* pushes_large_to_ = nullptr;  // while a message is written
+  std::unique_ptr<ListenedNames> listened_;  // Null until the first subscription.
+  ReplyBuffer pushed_;  // Push messages that wait for the current reply to be finished.
+  LargeReplies pushed_large_;  // The large values of `pushed_`.
+  /// Receives large values while a push message is being written. It is null otherwise.
+  LargeReplies* pushes_large_to_ = nullptr;
   Tracker* tracker_ = nullptr;
   bool monitors_ = false;
   uint8_t database_ = 0;
   uint8_t last_written_database_ = 0;
 
   std::string last_written_key_;
-  std::string_view newly_written_key_;  // to be kept before the step ends
+  /// A key name that has yet to be copied to `last_written_key_`.
+  std::string_view newly_written_key_;
   std::optional<TokenParts> last_write_;
   Dot last_written_dot_;
   uint64_t write_order_ = 0;
   uint64_t last_write_order_ = 0;
   std::string close_reason_;
-  uint16_t depth_ = 0;  // of nested entries: replies move to the output when the outermost ends
+  /// The nesting depth of handler calls. Replies move to the output only at depth 0.
+  uint16_t depth_ = 0;
   ReplyMode reply_mode_ = ReplyMode::kOn;
   bool skip_reply_ = false;
   bool authenticated_ = true;
-  bool may_do_everything_ = true;  // so that most requests are checked by a look at this
-  bool is_limited_ = false;        // by the user's limits
-  bool is_held_ = false;           // see note_wrong_password()
-  uint8_t wrong_passwords_ = 0;    // in a row
+  bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
+  bool is_limited_ = false;  // Whether the user has rate limits.
+  bool is_held_ = false;  // Whether the session is delayed after a wrong password.
+  uint8_t wrong_passwords_ = 0;  // The number of consecutive failed logins.
   bool reply_open_ = false;
   uint32_t open_sequence_ = 0;
-  bool reads_on_ = false;  // until the command has replied
-  bool stalled_ = false;   // something must be answered or sent before more is executed
-  bool yields_ = false;    // it is others' turn before more is executed
+  bool reads_on_ = false;  // Set by read_on() until the command replies.
+  bool stalled_ = false;  // Whether execution waits for a response or for output to drain.
+  bool yields_ = false;  // Whether the session has yielded to other clients.
   bool evictable_ = true;
-  bool watched_ = false;      // in the hub's list
-  bool input_ended_ = false;  // the client sends nothing more
-  bool closing_ = false;      // executes nothing more
+  bool watched_ = false;  // Whether the hub checks this session once a second.
+  bool input_ended_ = false;  // Whether the client has closed its sending side.
+  bool closing_ = false;  // Whether the session has stopped executing commands.
   bool killed_ = false;
-  bool closed_ = false;        // the client is gone; only answers are still awaited
-  bool changed_ = false;       // in the hub's list
-  bool resume_noted_ = false;  // in the other one
+  bool closed_ = false;  // Whether the client has disconnected. Responses may still be due.
+  bool changed_ = false;  // Whether the session is in the hub's `changed_` list.
+  bool resume_noted_ = false;  // Whether the session is in the hub's `to_resume_` list.
   bool waits_for_room_ = false;
   bool waits_for_pause_end_ = false;
   bool has_left_a_wait_ = false;

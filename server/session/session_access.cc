@@ -1,4 +1,4 @@
-// Who a session speaks for, and what that user may do.
+// The part of Session that handles authentication, ACL checks and rate limits.
 #include <algorithm>
 
 #include "server/session/client_list.h"
@@ -9,7 +9,8 @@ namespace kindred {
 
 namespace {
 
-/// In a row. The delay grows no further, and who has not logged in is let go.
+/// After this many consecutive wrong passwords, the delay stops growing and an unauthenticated
+/// client is disconnected.
 constexpr uint32_t kWrongPasswordsMax = 10;
 
 std::string denied_text(Denial denial, const CommandSpec& spec) {
@@ -70,14 +71,14 @@ void Session::update_user(const Users& users, bool end_changed) {
   std::shared_ptr<const User> now = users.find(user_->name());
   const bool is_default = user_->name() == kDefaultUser;
   if (now == nullptr || (end_changed && !is_default && *now != *user_)) {
-    end_for_user("its user was deleted or loaded anew");
+    end_for_user("its ACL user was deleted or reloaded with different rules");
     return;
   }
   for (const ListenKind kind :
        {ListenKind::kChannel, ListenKind::kPattern, ListenKind::kShardChannel}) {
     for (const std::string& name : listened().of(kind)) {
       if (!now->may_listen(name, kind == ListenKind::kPattern)) {
-        end_for_user("its user may no longer listen to what it listens to");
+        end_for_user("its ACL user lost access to a subscribed channel");
         return;
       }
     }
@@ -85,7 +86,7 @@ void Session::update_user(const Users& users, bool end_changed) {
   set_user(std::move(now), authenticated_);
 }
 
-/// Who asked for the change itself hears the answer first.
+/// If this client made the ACL change itself, it receives the reply before it is disconnected.
 void Session::end_for_user(std::string_view reason) {
   const bool asked = slots_.size() == 1 && is_acl_change(slots_.at(slots_.head()).spec);
   return asked ? start_close(reason) : kill(reason);
@@ -104,7 +105,6 @@ std::string_view refused_object(const Refusal& refusal, const CommandSpec& spec,
 
 }  // namespace
 
-/// For ACL LOG.
 void Session::log_refusal(const Refusal& refusal, const CommandSpec& spec,
                           std::span<const std::string_view> args) {
   log_refusal(refused_as(refusal.denial), refused_object(refusal, spec, args), user_->name());
@@ -116,7 +116,7 @@ void Session::log_script_refusal(const Refusal& refusal, const CommandSpec& spec
               "lua");
 }
 
-/// Answers a request that the user may not make and returns true.
+/// If the ACL rules deny the request, writes an error reply and returns true.
 bool Session::refuse_access(const CommandSpec& spec, std::span<const std::string_view> args) {
   const Refusal refusal = user_->check(spec, args);
   if (refusal.denial == Denial::kNone) {
@@ -127,8 +127,8 @@ bool Session::refuse_access(const CommandSpec& spec, std::span<const std::string
   return true;
 }
 
-/// The same where the user has asked for too much of late. What ends a session or a transaction is
-/// always taken.
+/// If the user exceeds a rate limit, writes an error reply and returns true. Commands that end a
+/// session or transaction are always accepted.
 bool Session::refuse_over_limit(const CommandSpec& spec, std::span<const std::string_view> args) {
   if (spec.has(CommandFlag::kNoAuth) || spec.id == CommandId::kExec ||
       spec.id == CommandId::kDiscard) {
@@ -151,7 +151,8 @@ bool Session::refuse_over_limit(const CommandSpec& spec, std::span<const std::st
   return true;
 }
 
-/// The same for one that was queued when the user still might.
+/// If the user lost permission for a command after it was queued, writes an error reply and returns
+/// true.
 bool Session::refuse_in_transaction(const CommandSpec& spec,
                                     std::span<const std::string_view> args) {
   const Refusal refusal = transaction_.next_refusal();
@@ -185,7 +186,8 @@ void Session::note_wrong_password() {
       static_cast<uint8_t>(std::min<uint32_t>(wrong_passwords_ + 1U, kWrongPasswordsMax));
   is_held_ = true;
   hub_.note_held(*this, uint64_t{hub_.settings().login_delay_ms} * wrong_passwords_);
-  // Nothing is read or sent during a hold, so it would never show that the client has gone.
+  // The socket is not used during the delay, so a disconnect would go unnoticed while the client's
+  // buffered attempts keep failing.
   if (wrong_passwords_ == kWrongPasswordsMax && login_needed()) {
     start_close(described() + ": " + std::to_string(kWrongPasswordsMax) +
                 " wrong passwords in a row");

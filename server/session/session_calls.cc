@@ -1,4 +1,4 @@
-// What is noted of a session's commands: how long they took.
+// Records command latencies and slow log entries.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -11,7 +11,7 @@
 
 namespace kindred {
 
-/// `args` where the command was answered at once, else what was kept of them is there.
+/// `args` is used if the command completed synchronously. Otherwise the slot holds a saved copy.
 void Session::note_latency(const ReplySlot& slot, std::span<const std::string_view> args) {
   const uint64_t now_us = hub_.service().mono_us();
   const uint64_t took_us = now_us - std::min(slot.started_us, now_us);

@@ -1,4 +1,4 @@
-// What a client sends: into the parser, or kept while the commands before it wait.
+// Passes client input to the parser, or buffers it while the session is stalled.
 #include <algorithm>
 #include <string>
 
@@ -8,7 +8,7 @@
 namespace kindred {
 
 namespace {
-/// After so many requests others' come first, however many a client has sent.
+/// A session yields to other clients after this many requests.
 constexpr size_t kRequestsPerTurn = 1024;
 }  // namespace
 
@@ -23,7 +23,7 @@ void Session::commit(size_t size) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
   if (waiting_input_.size() > limit) {
     kill(described() + ": " + std::to_string(waiting_input_.size()) +
-         " bytes of commands waited until it reads its replies; client-query-buffer-limit is " +
+         " bytes of commands are waiting to run; client-query-buffer-limit is " +
          std::to_string(limit));
   }
 }
@@ -33,7 +33,7 @@ void Session::parse_ahead(std::vector<KeyRef>* keys) {
       !stalled_ && slots_.empty() && batch_next_ == batch_.size() && !transaction_.running();
   if (is_idle && !closing_ && !killed_ && !is_held_ && turn_requests_ < kRequestsPerTurn &&
       document_changes_ == hub_.document_changes()) {
-    static_cast<void>(parse_requests());  // process() meets an error again, and answers it
+    static_cast<void>(parse_requests());  // A parse error recurs in process(), which reports it.
     list_keys(keys);
   }
 }
@@ -58,7 +58,7 @@ void Session::end_input() {
   if (status == ParseStatus::kError) {
     reject(nullptr, reason);
   }
-  // The client gets Redis's words and no more; the log is told what to change.
+  // The client receives Redis's exact error text. Only the log names the limit that was exceeded.
   if (const int64_t length = parser_.refused_bulk_length(); length != 0) {
     reason += ": an argument of " + std::to_string(length) + " bytes; proto-max-bulk-len is " +
               std::to_string(hub_.settings().value_bytes_max());
@@ -66,7 +66,7 @@ void Session::end_input() {
   start_close(described() + ": " + reason);
 }
 
-/// True after many requests: the rest waits until the other clients have been looked at.
+/// Yields to other clients and returns true if the session has used up its request budget.
 bool Session::has_had_its_turn() {
   const bool has_more = buffered_input_bytes() > 0 || transaction_.running();
   if (turn_requests_ < kRequestsPerTurn || !has_more) {
@@ -78,7 +78,7 @@ bool Session::has_had_its_turn() {
   return true;
 }
 
-/// Hands the parser the next of what was read ahead. False: there is nothing.
+/// Moves the next block of buffered input to the parser. Returns false if there is none.
 bool Session::take_waiting_input() {
   if (closing_ || waiting_input_.empty()) {
     return false;
@@ -89,7 +89,7 @@ bool Session::take_waiting_input() {
   std::copy_n(next.data(), size, room.data());
   parser_.commit(size);
   waiting_input_.consume(size);
-  ++turn_requests_;  // or a part of one that is long
+  ++turn_requests_;  // Each block counts as a request, so that one long request also yields.
   return true;
 }
 

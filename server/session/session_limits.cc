@@ -1,4 +1,4 @@
-// How much a client may leave unread, and what becomes of one that leaves more.
+// Enforces the limits on a client's unread output.
 #include <algorithm>
 #include <string>
 
@@ -9,12 +9,12 @@ namespace kindred {
 
 namespace {
 
-/// How long the last replies of a connection that ends may go untaken.
+/// How long a closing connection may leave its final replies unread.
 constexpr uint64_t kFarewellMs = 60'000;
-/// Buffers that are given back once they are empty: others are soon used again.
+/// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
 constexpr size_t kLargeBytes = 64 * 1024;
-/// A hard limit from here on, as the default is, is a last resort: below it commands still wait for
-/// a slow reader, which costs far less memory than their replies would.
+/// A hard limit of at least this size, such as the default, is treated as a last resort. Commands
+/// then still wait for a slow reader, which uses far less memory than buffering their replies.
 constexpr size_t kLastResortBytes = size_t{1} << 30;
 
 std::string limit_text(const OutputLimit& limit) {
@@ -24,14 +24,15 @@ std::string limit_text(const OutputLimit& limit) {
 
 }  // namespace
 
-/// Who it is, for the log.
+/// Identifies the client in log messages.
 std::string Session::described() const {
   return info_.peer_address + " (id " + std::to_string(info_.id) +
          (info_.name.empty() ? "" : ", name " + info_.name) + ", user " + info_.user + ")";
 }
 
-/// Whether commands wait for the client to take replies. Of a client that sends all before it reads
-/// any, either kind of bytes may be the larger one: what waits is the smaller one.
+/// Returns whether commands must wait for the client to read replies. If a client sends a whole
+/// pipeline before it reads, execution continues while the buffered input is larger than the
+/// buffered output.
 bool Session::output_is_full() const {
   const SessionSettings& settings = hub_.settings();
   const size_t unread = pending_output_bytes() + early_bytes_;
@@ -46,12 +47,13 @@ bool Session::output_is_full() const {
 
 void Session::check_output_limit() {
   const OutputLimit& limit = hub_.settings().output_limit;
-  // No less than is unread, and quicker to tell. A limit of 0 wraps round to the largest number.
+  // This is a cheap upper bound on the unread bytes. Subtracting 1 below turns a limit of 0 into
+  // the largest number.
   const size_t held = writer_.size() + large_replies_.held_bytes() + early_bytes_;
   const bool is_within =
       held <= limit.hard_bytes - 1 && (limit.soft_bytes | over_soft_since_ms_) == 0;
   if (is_within && authenticated_ && !monitors_ && listened_ == nullptr) {
-    return;  // as nearly always, and asked for each reply
+    return;  // This is the fast path, which nearly every reply takes.
   }
   enforce_output_limit();
 }
@@ -110,7 +112,7 @@ bool Session::look_after() {
   const bool takes_nothing = pending_output_bytes() + undelivered_bytes_ > 0 &&
                              info_.last_active_ms + kFarewellMs < now_ms;
   if (is_ending() && takes_nothing && !killed_) {
-    kill(described() + ": took none of its last replies for " + std::to_string(kFarewellMs / 1000) +
+    kill(described() + ": did not read its final replies for " + std::to_string(kFarewellMs / 1000) +
          " s");
   }
   watched_ = !killed_ && (over_soft_since_ms_ != 0 || is_ending() || memory_bytes() > kLargeBytes);

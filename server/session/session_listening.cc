@@ -1,4 +1,4 @@
-// What a session listens to: channels, patterns, all that the node takes.
+// The part of Session that manages pub/sub subscriptions and MONITOR.
 #include <memory>
 
 #include "server/session/hub.h"
@@ -42,7 +42,7 @@ void Session::start_monitoring() {
   }
 }
 
-/// Also when the client is gone.
+/// Ends all subscriptions and MONITOR, after RESET or a disconnect.
 void Session::stop_listening() {
   if (listened_ != nullptr) {
     for (const ListenKind kind :

@@ -1,4 +1,4 @@
-// A session's replies: written in any order, sent in that of their commands.
+// Orders a session's replies, which may be written in any order but are sent in command order.
 #include <algorithm>
 #include <utility>
 
@@ -26,7 +26,8 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
   return writer_;
 }
 
-/// Not where it would keep much more alive than itself, unless a copy would hold others up.
+/// Tries to send a large value without copying it. Returns false if it must be copied. A value that
+/// would keep a much larger block alive is copied, unless that would stall other clients.
 bool Session::take_bulk(std::string_view bytes) {
   const bool is_reply = reply_open_ && pushes_large_to_ == nullptr;
   if (is_of_script()) {
@@ -36,7 +37,7 @@ bool Session::take_bulk(std::string_view bytes) {
     return false;
   }
   if (is_reply && (slots_.at(open_sequence_).suppressed || killed_ || closed_)) {
-    return true;  // the reply is dropped
+    return true;  // The reply is discarded anyway.
   }
   Value value = Value::traced(bytes);
   if (!value.is_owned() || (!value.fills_its_block() && bytes.size() < kAsideBytesMin)) {
@@ -85,7 +86,7 @@ void Session::flush_ready() {
   require(depth_ == 0, "no handler runs while its slot is freed");
   while (!slots_.empty() && slots_.at(slots_.head()).ready) {
     if (slots_.at(slots_.head()).task != nullptr) {
-      keep_last_written_key();  // the task may own it
+      keep_last_written_key();  // The task may own the key name.
       end_waiter();
       reads_on_ = false;
     }
@@ -128,7 +129,7 @@ void Session::flush_pushed() {
 
 void Session::consumed(size_t size) {
   require(size <= large_replies_.next(writer_.view(), sent_bytes_).size(),
-          "no more is sent than there is");
+          "the bytes sent must not exceed the pending output");
   ++hub_.stats().writes;
   hub_.stats().bytes_sent += size;
   sent_bytes_ += large_replies_.consume(sent_bytes_, size) ? 0 : size;

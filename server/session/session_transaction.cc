@@ -1,5 +1,4 @@
-// EXEC once it has begun: how its queue runs, and what of a session goes on when its client has
-// gone.
+// Runs the queued commands of EXEC, including after the client has disconnected.
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -45,7 +44,8 @@ bool Session::run_transaction() {
       return false;
     }
   }
-  // A client that takes no replies must not leave the queue half written; see check_output_limit().
+  // While writes remain, ignore the output backlog, so that a client that does not read cannot
+  // leave the transaction half applied. check_output_limit() still bounds the memory.
   if (transaction_.has_effects_left() ? slots_.size() >= hub_.settings().in_flight_max
                                       : !has_room()) {
     return false;
@@ -88,8 +88,7 @@ void Session::end_transaction() {
   flush_pushed();
 }
 
-/// Whether something has begun that is to be done to its end: a queue, or a write of several
-/// stages.
+/// Returns whether a transaction or multi-stage write has started and must run to completion.
 bool Session::must_finish() {
   if (transaction_.running()) {
     return true;
@@ -105,7 +104,7 @@ bool Session::must_finish() {
   return false;
 }
 
-/// Nobody is left to read it.
+/// Discards all output after the client has disconnected.
 void Session::drop_output() {
   writer_.buffer().reset(0);
   sent_bytes_ = 0;

@@ -7,53 +7,54 @@
 
 namespace kindred {
 
-/// Unsent output above which a client is cut off: at once, or where it stays so for some time. As
-/// of client-output-buffer-limit; 0: never.
+/// One class of client-output-buffer-limit. A client is disconnected if its unsent output exceeds
+/// `hard_bytes`, or exceeds `soft_bytes` for `soft_s` seconds. A size of 0 means no limit.
 struct OutputLimit {
   size_t hard_bytes = 0;
   size_t soft_bytes = 0;
   uint32_t soft_s = 0;
 };
 
-/// What sessions of one worker go by. Owned by the driver; CONFIG SET changes it on the worker's
-/// thread, between calls.
+/// The settings for one worker's sessions. The worker owns them, and CONFIG SET changes them on the
+/// worker's thread.
 struct SessionSettings {
   RequestLimits request_limits;
-  /// How much longer a connection waits for its answer with each wrong password in a row, up to ten
-  /// times that; 0: not at all.
+  /// The delay that each consecutive wrong password adds, up to ten times this value. 0 disables
+  /// the delay.
   uint32_t login_delay_ms = 0;
   OutputLimit output_limit;
-  /// Of a connection that gets messages out of turn.
+  /// The output limit for subscribers and MONITOR clients.
   OutputLimit pubsub_output_limit{size_t{32} << 20, size_t{8} << 20, 60};
-  /// Of a client that has to log in first, its replies on their way included.
+  /// The output limit for unauthenticated clients, including replies in transit.
   size_t stranger_output_bytes_max = size_t{64} << 10;
-  /// Unsent output above which commands wait, unless more bytes of commands than of replies do, or
-  /// `output_limit` says what a client may leave unread.
+  /// Commands wait while the unsent output exceeds this size. Session::output_is_full() has the
+  /// exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
-  /// Buffers of all clients of the node together, as of maxmemory-clients; 0: no limit.
+  /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
-  /// Commands of one session in flight where the next one's answer may be long: so many at first,
-  /// then as many as would fill the backlog with replies as they were of late, up to the other.
+  /// The initial limit on a session's commands in flight if the next reply may be large. The limit
+  /// then adapts to how many recent replies would fill the backlog, up to `long_replies_max`.
   uint32_t long_replies_first = 8;
   uint32_t long_replies_max = 128;
-  uint32_t notify_events = 0;             // event_class bits: which changes of keys are published
-  uint64_t tracked_keys_max = 1'000'000;  // of the node; 0: no limit
-  uint8_t workers = 1;                    // that share it
-  uint8_t read_quorum = 2;                // as configured
+  uint32_t notify_events = 0;  // The event_class bits of the keyspace events to publish.
+  uint64_t tracked_keys_max = 1'000'000;  // The node-wide limit, or 0 for no limit.
+  uint8_t workers = 1;  // The number of workers that share `tracked_keys_max`.
+  uint8_t read_quorum = 2;
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;
   bool sloppy_quorum = true;
   bool strict_pipeline_order = false;
-  int64_t slow_log_us = 10'000;  // from when a command is slow; negative: none is
+  int64_t slow_log_us = 10'000;  // The SLOWLOG threshold. A negative value disables the log.
   size_t slow_log_length_max = 128;
-  uint32_t request_timeout_ms = 1000;  // as configured, for the texts of errors
-  uint32_t busy_script_ms = 5000;      // from when SCRIPT KILL ends a script
-  /// Operations of all sessions waiting for answers: enough to fill a batch of the engine, few
-  /// enough to be answered long before they time out, however many clients pipeline.
+  uint32_t request_timeout_ms = 1000;
+  uint32_t busy_script_ms = 5000;  // How long a script must run before SCRIPT KILL can stop it.
+  /// The limit on operations in flight across all sessions. It is high enough to fill a storage
+  /// batch, and low enough for operations to finish well before they time out.
   size_t operations_max = 1024;
-  uint32_t in_flight_max = 512;  // commands of one session waiting for answers, <= kSlotsMax
+  /// The limit on one session's commands in flight. It must not exceed kSlotsMax.
+  uint32_t in_flight_max = 512;
 
-  /// The longest value that there may be.
+  /// Returns the maximum size of a value.
   uint64_t value_bytes_max() const {
     return static_cast<uint64_t>(request_limits.proto_max_bulk_len);
   }

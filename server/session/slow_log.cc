@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 
-// Redis: SLOWLOG_ENTRY_MAX_ARGC, SLOWLOG_ENTRY_MAX_STRING.
+// These match Redis's SLOWLOG_ENTRY_MAX_ARGC and SLOWLOG_ENTRY_MAX_STRING.
 constexpr size_t kArgsMax = 32;
 constexpr size_t kArgBytesMax = 128;
 

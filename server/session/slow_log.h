@@ -11,26 +11,26 @@
 
 namespace kindred {
 
-/// A command that took long from its start to its answer (SLOWLOG).
+/// A SLOWLOG entry. The duration runs from the start of the command to its reply.
 struct SlowCommand {
   uint64_t id = 0;
   uint64_t at_ms = 0;
   uint64_t took_us = 0;
-  std::vector<std::string> args;  // as slow_args() made them
+  std::vector<std::string> args;  // The arguments, as truncated by pack_slow_args().
   std::string client_address;
   std::string client_name;
 };
 
-/// A request's arguments as the log keeps them: few, short, and without passwords. Packed, so that
-/// those of a command in flight cost one string; what `packed` held before is replaced.
+/// Truncates a request's arguments, redacts passwords, and replaces `packed` with the result.
+/// Packing them into one string keeps the cost low for commands in flight.
 void pack_slow_args(const CommandSpec& spec, std::span<const std::string_view> args,
                     std::string* packed);
 [[nodiscard]] std::vector<std::string> unpack_slow_args(std::string_view packed);
 
-/// The latest slow commands of one worker, the newest first. One thread.
+/// The most recent slow commands of one worker, newest first. Not thread-safe.
 class SlowLog {
  public:
-  /// Lets go of the oldest above `length_max`.
+  /// Adds an entry and drops the oldest entries beyond `length_max`.
   void add(SlowCommand command, size_t length_max) {
     commands_.push_front(std::move(command));
     trim(length_max);

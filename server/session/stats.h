@@ -12,12 +12,12 @@
 
 namespace kindred {
 
-/// How long calls took: powers of two of microseconds.
+/// A latency histogram whose bucket bounds are powers of two, in microseconds.
 class LatencyHistogram {
-  static constexpr size_t kBuckets = 25;  // the last one for all above
+  static constexpr size_t kBuckets = 25;
 
  public:
-  /// That of the last bucket, which has all above too.
+  /// The bound of the last bucket, which also counts all longer latencies.
   static constexpr uint64_t kLastBoundUs = uint64_t{1} << (kBuckets - 1);
 
   void note(uint64_t us) {
@@ -32,7 +32,7 @@ class LatencyHistogram {
   }
   uint64_t count() const;
   uint64_t sum_us() const { return sum_us_; }
-  /// Calls visit(bound, count of calls that took no longer) for bounds of 1, 2, 4 ... microseconds.
+  /// Calls `visit(bound, cumulative_count)` for the bounds of 1, 2, 4, ... microseconds.
   template <typename Visit>
   void for_each_bound(Visit visit) const {
     uint64_t sum = 0;
@@ -41,7 +41,8 @@ class LatencyHistogram {
       visit(uint64_t{1} << i, sum);
     }
   }
-  /// The bound within which so many of a thousand calls were; 0: there were none.
+  /// Returns the smallest bucket bound that covers `per_mille` thousandths of the calls, or 0 if
+  /// there were no calls.
   uint64_t bound_of(uint64_t per_mille) const;
 
  private:
@@ -54,10 +55,10 @@ class LatencyHistogram {
   uint64_t sum_us_ = 0;
 };
 
-/// How much a count grew in a second of late, over the last span of a second or more.
+/// The per-second rate of a counter, measured over the last interval of at least one second.
 class RecentRate {
  public:
-  /// Call often. A count that shrank began anew.
+  /// Samples the counter. Call this frequently. A decrease is treated as a reset.
   void sample(uint64_t count, uint64_t now_ms) {
     const uint64_t passed_ms = now_ms - sampled_ms_;
     if (sampled_ms_ != 0 && passed_ms < kSpanMs) {
@@ -76,16 +77,17 @@ class RecentRate {
   uint64_t per_s_ = 0;
 };
 
-/// Counters of one worker's sessions for INFO: commandstats, errorstats, stats, clients. Sums over
-/// the workers are the node's.
+/// One worker's counters for the commandstats, errorstats, stats and clients sections of INFO. The
+/// node reports their sum over all workers.
 struct SessionStats {
   struct Command {
     uint64_t calls = 0;
-    uint64_t nanoseconds = 0;  // the time of a batch is shared out evenly among its commands
-    uint64_t rejected = 0;     // before it ran
-    uint64_t failed = 0;       // while it ran
-    /// From start to answer, by the clock of the loop's turns: what is answered in the turn that
-    /// began it counts as instant.
+    /// Execution time. A batch's time is divided evenly among its commands.
+    uint64_t nanoseconds = 0;
+    uint64_t rejected = 0;  // Calls that were rejected before execution.
+    uint64_t failed = 0;  // Calls that returned an error during execution.
+    /// The time from start to reply, measured with the event loop's cached clock. A command that
+    /// completes within one iteration counts as zero.
     LatencyHistogram latency;
   };
   struct Error {
@@ -94,32 +96,33 @@ struct SessionStats {
   };
   static constexpr size_t kErrorPrefixesMax = 128;
 
-  std::array<Command, static_cast<size_t>(CommandId::kCount)> commands{};  // by CommandId
+  std::array<Command, static_cast<size_t>(CommandId::kCount)> commands{};  // Indexed by CommandId.
   std::vector<Error> errors;
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
-  uint64_t exec_not_isolated = 0;         // transactions that ran key by key without a majority
-  uint64_t whole_store_not_isolated = 0;  // scripts and transactions with KEYS, FLUSHDB and so on
-  uint64_t evicted_clients = 0;           // let go for maxmemory-clients
+  uint64_t exec_not_isolated = 0;  // Transactions that ran key by key without a majority.
+  /// Scripts and transactions that used a command such as KEYS or FLUSHDB.
+  uint64_t whole_store_not_isolated = 0;
+  uint64_t evicted_clients = 0;  // Clients disconnected because of maxmemory-clients.
   uint64_t bytes_received = 0;
   uint64_t bytes_sent = 0;
-  uint64_t reads = 0;  // of sockets
+  uint64_t reads = 0;  // The number of socket reads.
   uint64_t writes = 0;
   uint64_t error_replies = 0;
   uint64_t protocol_errors = 0;
   uint64_t rejected_contexts = 0;
-  uint64_t keyspace_hits = 0;  // keys that reading commands asked for and found
+  uint64_t keyspace_hits = 0;  // Key lookups by read commands that found the key.
   uint64_t keyspace_misses = 0;
-  // Of late, as the hub sampled them last.
+  // The rates from the hub's most recent sample.
   uint64_t commands_per_s = 0;
   uint64_t received_bytes_per_s = 0;
   uint64_t sent_bytes_per_s = 0;
 
   Command& of(CommandId id) { return commands[static_cast<size_t>(id)]; }
-  /// Counts an error reply by its first word. `text` is without '-'.
+  /// Counts an error reply by its prefix. `text` must not include the leading '-'.
   void count_error(std::string_view text, uint64_t count = 1);
   void add(const SessionStats& other);
-  /// CONFIG RESETSTAT.
+  /// Clears all counters, for CONFIG RESETSTAT.
   void reset();
 };
 

@@ -30,11 +30,12 @@ class StoreOverlay {
  private:
   struct Written {
     KeyRef key;
-    std::optional<uint8_t> type;  // empty if the key does not exist
+    std::optional<uint8_t> type;  // Empty if the key does not exist.
     bool is_stale = false;
   };
 
-  std::map<std::pair<uint64_t, std::string>, Written> written_;  // by scan position and key
+  /// Ordered by scan position and key name.
+  std::map<std::pair<uint64_t, std::string>, Written> written_;
   std::vector<Written*> stale_;
   std::array<int32_t, kDatabases> added_{};
 };

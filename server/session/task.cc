@@ -6,7 +6,7 @@ namespace kindred {
 
 namespace {
 void unasked() {
-  require(false, "only what a task asked for is answered");
+  require(false, "a task received a kind of response that it did not request");
 }
 }  // namespace
 

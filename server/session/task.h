@@ -12,9 +12,9 @@ namespace kindred {
 class Call;
 struct RingFigures;
 
-/// A command of more than one request, or of one that is no operation. Lives in its reply slot
-/// until the reply is written. Answers may come within the call that asks, so whoever asks in a
-/// loop must not also go on from the answer (see Pump).
+/// The state of a command that needs several operations or another kind of service request. A task
+/// lives in its reply slot until the reply is written. Responses may arrive synchronously, so a
+/// task that sends requests in a loop must guard against re-entry (see Pump).
 class Task {
  public:
   Task() = default;
@@ -22,10 +22,10 @@ class Task {
   Task& operator=(const Task&) = delete;
   virtual ~Task() = default;
 
-  /// Asks for the first things. `call` has the command's arguments, which stay valid while
-  /// holds_arguments().
+  /// Sends the first requests. The arguments in `call` stay valid while holds_arguments() is true.
   virtual void start(Call& call) = 0;
-  /// True while start()'s arguments are still needed: the session executes nothing else then.
+  /// Returns true while the task still needs the command's arguments. The session executes no other
+  /// command during that time.
   virtual bool holds_arguments() const { return false; }
 
   virtual void operation_done(Call& call, uint32_t part, Outcome& outcome);
@@ -37,10 +37,10 @@ class Task {
   virtual void ring_figures_done(Call& call, RingFigures& figures);
 };
 
-/// Keeps a loop that asks from nesting in itself when answers come at once.
+/// Prevents a request loop from re-entering itself when responses arrive synchronously.
 class Pump {
  public:
-  /// Calls `ask_next` until it returns false: nothing more to ask for now.
+  /// Calls `ask_next` until it returns false. A nested call does nothing.
   template <typename Ask>
   void run(Ask ask_next) {
     if (running_) {

@@ -40,7 +40,7 @@ class TogetherAdvisor {
   Log log_;
   std::mutex mutex_;
   uint64_t window_end_ms_ = 0;
-  std::map<std::string, uint32_t> counts_;  // by full_pattern()
+  std::map<std::string, uint32_t> counts_;  // Keyed by full_pattern().
   std::vector<std::string> advised_;
 };
 

@@ -6,16 +6,17 @@
 
 namespace kindred {
 
-/// Names a session of one worker. A handle that outlived its session finds nothing.
+/// Identifies a session within a worker. The generation makes lookups fail once the session is
+/// gone.
 struct SessionId {
   uint32_t index = 0;
   uint16_t generation = 0;
   friend bool operator==(const SessionId&, const SessionId&) = default;
 };
 
-/// What a ClientToken of a session says: whose question it is, which reply it belongs to, and which
-/// part of that reply's command. The top 8 bits stay zero: they are the node's own (it may note
-/// there which worker asked) and must come back as zero.
+/// The fields of a ClientToken: the requesting session, its reply slot, and the part of the
+/// command. The top 8 bits are reserved for the node, which must clear them before it returns the
+/// token.
 struct TokenParts {
   static constexpr unsigned kPartBits = 12;
   static constexpr unsigned kSlotBits = 10;
@@ -46,9 +47,10 @@ struct TokenParts {
   }
 };
 
-/// Sessions of a worker, replies in flight of a session and parts in flight of a command at most.
+/// The maximum numbers of sessions per worker, replies in flight per session, and parts in flight
+/// per command.
 inline constexpr uint32_t kSessionsMax =
-    (1U << TokenParts::kIndexBits) - 1;  // the last index is the router's
+    (1U << TokenParts::kIndexBits) - 1;  // The last index is reserved for KeyRouter.
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;
 

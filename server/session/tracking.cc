@@ -13,9 +13,10 @@ namespace kindred {
 namespace {
 
 constexpr size_t kChangeBuckets = 4096;
-/// A key counts once more for so many bytes, so that the bound on keys is one on memory.
+/// A key counts as one extra key for each multiple of this size, so that the key limit also bounds
+/// memory.
 constexpr size_t kBytesAWeight = 256;
-/// Where more waits behind a reply, the client is told to drop everything instead.
+/// If pending invalidations exceed this size or age, the client's whole cache is invalidated.
 constexpr size_t kWaitingBytesMax = size_t{4} << 20;
 constexpr uint64_t kWaitingMsMax = 750;
 constexpr size_t kBytesAroundName = 96;
@@ -32,7 +33,7 @@ size_t tracked_bytes_of(const std::vector<std::string>& keys) {
   return bytes;
 }
 
-/// RESP2 has no pushes: there it is a message, for a connection that listens on another's behalf.
+/// RESP2 has no push type, so it gets a pub/sub message, and only on a subscribed REDIRECT target.
 void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
   const bool has_pushes = session.resp_version() == RespVersion::kResp3;
   if (!has_pushes && (!is_target || session.listened().empty())) {
@@ -123,7 +124,7 @@ void Tracking::note_closing(const Session& session) {
   }
 }
 
-// --- what is read ---
+// --- recording reads ---
 
 void Tracking::note_command(Tracker& tracker, const CommandSpec& spec,
                             std::span<const std::string_view> args) {
@@ -132,7 +133,8 @@ void Tracking::note_command(Tracker& tracker, const CommandSpec& spec,
   if (!is_queued) {
     tracker.reads_since = changes_;
   }
-  // CLIENT CACHING holds for the command behind it, and all that belongs to that one.
+  // CLIENT CACHING applies only to the next command, or to the whole of the next transaction or
+  // script.
   const CommandSpec* last = tracker.session->info().last_command;
   if (!is_queued && !transaction.queueing() && last != nullptr &&
       !last->name.starts_with("client|")) {
@@ -159,14 +161,16 @@ void Tracking::note_reads(Tracker& tracker, const CommandSpec& spec,
     return;
   }
   for (const std::string& key : std::exchange(tracker.script_keys, {})) {
-    remember(tracker.session->info().id, key);  // as in Redis 7.0, whether it reads them or not
+    // As in Redis 7.0, all of a script's declared keys are tracked, even those that it does not
+    // read.
+    remember(tracker.session->info().id, key);
   }
   for_each_key(spec, args,
                [&](size_t index) { note_read(tracker, args[index], were_read_before); });
 }
 
-/// Transactions and scripts read their keys before their commands run. A change in between has
-/// found nobody to tell.
+/// The reads of transactions and scripts are recorded only after they have run. If the key changed
+/// in between, the client missed the invalidation, so it is sent now.
 void Tracking::note_read(Tracker& tracker, std::string_view key, bool was_read_before) {
   if (was_read_before && last_change_of(key) > tracker.reads_since) {
     queue(tracker, {std::string(key)});
@@ -199,15 +203,15 @@ uint64_t& Tracking::last_change_of(std::string_view key) {
   return last_changes_[std::hash<std::string_view>()(key) % kChangeBuckets];
 }
 
-// --- what changes ---
+// --- handling key changes ---
 
 void Tracking::invalidate(const Changes& changes) {
   if (trackers_.empty()) {
     return;
   }
   if (changes.all_keys) {
-    // The table stays. A client may keep a value that came just before this, as node-redis 5 does,
-    // and then still hears of its next change.
+    // Keep the tracking table. A client such as node-redis 5 may cache a value that arrived just
+    // before this message, and must still be notified of its next change.
     drop_caches();
   }
   for (const ChangedKey& changed : changes.keys) {
@@ -219,7 +223,7 @@ void Tracking::invalidate(const Changes& changes) {
   broadcast(changes.keys);
 }
 
-/// One message for each prefix and client.
+/// Queues one BCAST invalidation for each matching prefix and client.
 void Tracking::broadcast(const std::vector<ChangedKey>& changed) {
   std::map<std::pair<std::string_view, uint64_t>, std::set<std::string_view>> messages;
   for (const ChangedKey& one : changed) {
@@ -247,7 +251,7 @@ void Tracking::forget(Readers::iterator at, uint64_t writer_id) {
       continue;
     }
     if (id == writer_id && found->second.options.no_loop) {
-      keeps_writer = true;  // it may have read the key behind its own write
+      keeps_writer = true;  // The client may have read the key again after its own write.
     } else {
       queue(found->second, {at->first});
     }
@@ -281,7 +285,8 @@ void Tracking::drop_caches() {
   }
 }
 
-/// A worker may have more than its share while the node is within the bound.
+/// Evicts random tracked keys. A worker may exceed its share as long as the node is within the
+/// limit.
 void Tracking::keep_within_bound(bool asks_others) {
   const uint64_t most = hub_.settings().tracked_keys_max;
   const auto is_over = [&] { return most != 0 && counters_.tracked_keys > most; };
@@ -295,7 +300,7 @@ void Tracking::keep_within_bound(bool asks_others) {
   }
 }
 
-// --- who is told ---
+// --- sending invalidations ---
 
 void Tracking::queue(Tracker& tracker, std::vector<std::string> keys) {
   if (tracker.waiting.empty()) {
@@ -329,7 +334,7 @@ void Tracking::tell_waiting() {
   });
 }
 
-/// A slow reply must not keep the rest of the cache stale.
+/// Invalidates the whole cache if a slow reply has delayed the pending invalidations for too long.
 void Tracking::tell_ahead_if_late(Tracker& tracker) {
   const uint64_t now_ms = hub_.service().mono_ms();
   if (now_ms > tracker.waits_since_ms + kWaitingMsMax) {

@@ -22,67 +22,70 @@ namespace kindred {
 class Session;
 class SessionHub;
 
-/// What CLIENT TRACKING ON was given.
+/// The options of CLIENT TRACKING ON.
 struct TrackingOptions {
-  uint64_t redirect = 0;  // the client that is told in its place; 0: none
+  uint64_t redirect = 0;  // The client that receives the invalidations, or 0 for no redirection.
   bool broadcasts = false;
   bool opts_in = false;
   bool opts_out = false;
   bool no_loop = false;
-  std::set<std::string, std::less<>> prefixes;  // none begins with another
+  std::set<std::string, std::less<>> prefixes;  // The BCAST prefixes, which never overlap.
 };
 
-/// A client that keeps a cache.
+/// The state of a client that has enabled tracking.
 struct Tracker {
-  /// Keys to be dropped; none: all.
+  /// A pending invalidation message. An empty key list invalidates all keys.
   struct Invalidation {
     std::vector<std::string> keys;
-    /// A reply that was under way, and may hold what was there before: this leaves behind it.
+    /// A pending reply that may contain the old value. The invalidation is sent after that reply.
     std::optional<uint32_t> after_reply;
     uint64_t since_ms = 0;
   };
 
   Session* session = nullptr;
   TrackingOptions options;
-  bool caching = false;  // CLIENT CACHING was said for the next command
+  bool caching = false;  // Whether CLIENT CACHING applies to the next command.
   bool is_target_gone = false;
   bool was_told_so = false;
-  uint64_t reads_since = 0;  // Tracking's count of changes when its EXEC or script began
-  std::vector<std::string> script_keys;  // those that its script was given, until it reads any
+  uint64_t reads_since = 0;  // Tracking's change count when the client's EXEC or script began.
+  /// The keys passed to the client's script, kept until the script first reads a key.
+  std::vector<std::string> script_keys;
   std::deque<Invalidation> waiting;
   size_t waiting_bytes = 0;
-  uint64_t waits_since_ms = 0;  // it has been told all that came before
+  uint64_t waits_since_ms = 0;  // All invalidations from before this time have been sent.
   size_t prefix_bytes = 0;
 };
 
-/// Client-side caching for one worker's clients: who has read what, and who is told when it
-/// changes. Source: the page "Client-side caching reference" of Redis's manual. One thread.
+/// Implements client-side caching for one worker. It records which clients have read each key, and
+/// notifies them when the key changes. Not thread-safe. Source: the "Client-side caching reference"
+/// page of the Redis manual.
 class Tracking {
  public:
-  /// Both outlive it.
+  /// Both arguments must outlive this object.
   Tracking(SessionHub& hub, SharedCounters& counters) : hub_(hub), counters_(counters) {}
 
-  /// Of one that tracks already the options are replaced.
+  /// Enables tracking, or replaces the options if it is already enabled.
   void start(Session& session, TrackingOptions options);
-  /// Does nothing for one that does not track.
+  /// Disables tracking. Does nothing if it is not enabled.
   void stop(Session& session);
-  /// Invalidations may be redirected to this client from now on. False: it is not this worker's.
+  /// Registers a client as a REDIRECT target. Returns false if it does not belong to this worker.
   bool add_target(uint64_t client_id);
-  /// It takes no more commands. Its connection may stay open a while.
+  /// Unregisters a REDIRECT target that accepts no more commands, even if its connection is still
+  /// open.
   void note_closing(const Session& session);
   void note_closed(Session& session);
 
-  /// A command of the client has begun.
+  /// Tracks the keys that a starting command reads.
   void note_command(Tracker& tracker, const CommandSpec& spec,
                     std::span<const std::string_view> args);
-  /// The same of a command of its script.
+  /// Tracks the keys that a command in the client's script has read.
   void note_script_command(Tracker& tracker, const CommandSpec& spec,
                            std::span<const std::string_view> args);
 
   void invalidate(const Changes& changes);
   void invalidate_all();
-  /// At the end of each turn: tells what need not wait any longer, and keeps the table within
-  /// bounds.
+  /// Enforces the limit on tracked keys and sends the invalidations that are ready. Call this at
+  /// the end of each event loop iteration.
   void end_turn() {
     if (!trackers_.empty()) {
       keep_within_bound(/*asks_others=*/true);
@@ -93,7 +96,7 @@ class Tracking {
   struct Figures {
     uint64_t clients = 0;
     uint64_t keys = 0;
-    uint64_t items = 0;  // a key once for each client
+    uint64_t items = 0;  // The number of (key, client) pairs.
     uint64_t prefixes = 0;
   };
   Figures figures() const { return {trackers_.size(), readers_.size(), items_, by_prefix_.size()}; }
@@ -121,17 +124,18 @@ class Tracking {
 
   SessionHub& hub_;
   SharedCounters& counters_;
-  std::unordered_map<uint64_t, Tracker> trackers_;   // by client id
-  std::unordered_map<uint64_t, SessionId> targets_;  // the same
-  std::set<uint64_t> waiting_;                       // trackers with something to be told
+  std::unordered_map<uint64_t, Tracker> trackers_;  // Keyed by client id.
+  std::unordered_map<uint64_t, SessionId> targets_;  // The REDIRECT targets, by client id.
+  std::set<uint64_t> waiting_;  // The ids of clients with pending invalidations.
   Readers readers_;
   uint64_t items_ = 0;
-  uint64_t weight_ = 0;  // this worker's part of SharedCounters::tracked_keys
+  uint64_t weight_ = 0;  // This worker's share of SharedCounters::tracked_keys.
   uint64_t weight_when_asked_ = 0;
   std::map<std::string, ClientIds, std::less<>> by_prefix_;
-  std::map<size_t, size_t> prefix_lengths_;  // how many there are of each
+  std::map<size_t, size_t> prefix_lengths_;  // The number of prefixes of each length.
   uint64_t changes_ = 0;
-  std::vector<uint64_t> last_changes_;  // by a hash of the key
+  /// The value of `changes_` at each key's last change, indexed by a hash of the key.
+  std::vector<uint64_t> last_changes_;
 };
 
 }  // namespace kindred

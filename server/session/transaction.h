@@ -14,16 +14,17 @@
 
 namespace kindred {
 
-/// Whether a command is on keys, and not on a channel that is placed like one.
+/// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.
 bool is_on_keys(const CommandSpec& spec);
 
-/// Whether it runs a script, which may write.
+/// Returns whether the command runs a script that may write.
 bool runs_script(const CommandSpec& spec);
 
-/// Whether others may notice that a command ran, not its own connection alone.
+/// Returns whether the command can have effects that other connections see.
 bool has_effect(const CommandSpec& spec);
 
-/// Whether it is EVAL, FCALL or one of their variants, including the read-only ones.
+/// Returns whether the command is EVAL, FCALL or one of their variants, including the read-only
+/// ones.
 inline bool is_script_call(const CommandSpec& spec) {
   return spec.keys.count_at != 0 && spec.categories.has(AclCategory::kScripting);
 }
@@ -36,27 +37,27 @@ inline bool publishes(const CommandSpec& spec) {
   return spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
 }
 
-/// A connection's MULTI: queues commands, then lends them out one by one.
+/// A connection's MULTI queue. During EXEC, the session steps through it one command at a time.
 class Transaction {
  public:
-  /// Between MULTI and EXEC or DISCARD.
+  /// Returns true between MULTI and EXEC or DISCARD.
   bool queueing() const { return state_ == State::kQueueing; }
-  /// From EXEC until its last command is done.
+  /// Returns true from EXEC until the last queued command has finished.
   bool running() const { return state_ == State::kRunning; }
   bool broken() const { return broken_; }
   size_t size() const { return commands_.size(); }
   size_t queued_bytes() const { return queued_bytes_; }
 
   void begin() { state_ = State::kQueueing; }
-  /// A command was refused while queueing: EXEC will refuse all.
+  /// Records that a command was rejected while queueing, so that EXEC aborts.
   void set_broken() { broken_ = true; }
-  /// Broken, and nothing of the queue is kept.
+  /// Marks the transaction as broken and frees the queued commands.
   void give_up();
-  /// What queue() would add to queued_bytes().
+  /// Returns how much queue() would add to queued_bytes().
   static size_t bytes_of(std::span<const std::string_view> args);
-  /// Keeps the arguments; of a broken one nothing, as it will never run.
+  /// Appends a command and retains its arguments. Does nothing if the transaction is broken.
   void queue(const CommandSpec& spec, std::span<const std::string_view> args);
-  /// `silent`: the replies are not wanted (CLIENT REPLY).
+  /// Starts execution. `silent` suppresses the replies, for CLIENT REPLY.
   void run(bool silent) {
     state_ = State::kRunning;
     silent_ = silent;
@@ -71,7 +72,7 @@ class Transaction {
     }
   }
 
-  /// Notes what of the queue the user may run. That is decided once, as EXEC begins.
+  /// Checks each queued command against the user's ACL rules. This is done when EXEC begins.
   void check_access(const User& user);
 
   /// Whether a leader can run all of its commands, so that none is left for the client's node.
@@ -97,12 +98,12 @@ class Transaction {
   CommandHandler take_segment_handler() { return std::exchange(segment_handler_, nullptr); }
   size_t position() const { return next_; }
 
-  /// Something is still to run that others may notice.
+  /// Returns whether any remaining command has effects that other connections see.
   bool has_effects_left() const { return next_ < effects_end_; }
   bool at_end() const { return next_ == commands_.size(); }
   const CommandSpec& next_spec() const { return *commands_[next_].spec; }
   const Refusal& next_refusal() const { return commands_[next_].refusal; }
-  /// Valid until advance(), queue() or clear().
+  /// Returns the next command's arguments, which are valid until advance(), queue() or clear().
   std::span<const std::string_view> next_args() const { return commands_[next_].args; }
   void advance() { ++next_; }
 
@@ -111,7 +112,7 @@ class Transaction {
   struct Queued {
     const CommandSpec* spec = nullptr;
     std::vector<std::string_view> args;
-    std::vector<Value> kept;  // what they lie in
+    std::vector<Value> kept;  // Owns the memory that `args` points into.
     Refusal refusal;
     CommandResult result;
   };
@@ -123,7 +124,7 @@ class Transaction {
   bool silent_ = false;
   std::vector<Queued> commands_;
   size_t next_ = 0;
-  size_t effects_end_ = 0;  // behind the last command that has one
+  size_t effects_end_ = 0;  // The position after the last command with visible effects.
   size_t queued_bytes_ = 0;
   size_t segment_start_ = 0;
   CommandHandler segment_handler_ = nullptr;

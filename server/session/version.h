@@ -4,7 +4,7 @@
 
 namespace kindred {
 
-/// The Redis whose commands and replies this is like: clients gate features on it.
+/// The Redis version that Kindred is compatible with. Clients use it to detect features.
 inline constexpr std::string_view kRedisVersion = "7.0.15";
 
 }  // namespace kindred

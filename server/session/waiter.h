@@ -11,32 +11,32 @@ namespace kindred {
 
 class Call;
 
-/// Why a client waits no longer.
+/// The reason why a blocked client is released.
 enum class WaitEnd : uint8_t {
   kNone = 0,
-  kGone,       // the client is, or sends nothing more
-  kTimeout,    // CLIENT UNBLOCK
-  kUnblocked,  // CLIENT UNBLOCK ERROR
-  kStopping,   // the node
+  kGone,  // The client disconnected or closed its sending side.
+  kTimeout,  // CLIENT UNBLOCK released the client as if it had timed out.
+  kUnblocked,  // CLIENT UNBLOCK ERROR released the client.
+  kStopping,  // The node is shutting down.
 };
 
-/// What a command that waits for keys is told meanwhile (server/commands/key_wait.h). Nothing else
-/// is under way for its client.
+/// Receives events for a command that is blocked on keys (see server/commands/key_wait.h). The
+/// client has no other command in flight.
 class Waiter {
  public:
   virtual ~Waiter() = default;
-  /// The key that it said was `part` may have something for it. May be wrong, and come twice.
+  /// Called when the key registered as `part` may have data. Wake-ups can be spurious or repeated.
   virtual void woken(Call& call, uint32_t part) = 0;
-  /// The time that it gave to SessionHub::await_time().
+  /// Called when the timer set by SessionHub::await_time() expires.
   virtual void time_came(Call& call) = 0;
-  /// Keys may be served by other nodes than before: it says again that it waits.
+  /// Called when the keys may have moved to other nodes. The waiter must register again.
   virtual void owners_changed(Call& call) = 0;
   virtual void end_wait(Call& call, WaitEnd why) = 0;
-  /// The command's reply is written, whatever it says.
+  /// Called after the command has written its reply, including an error reply.
   virtual void replied() = 0;
 };
 
-/// The clients of one worker that wait, by the time at which each is to be looked at next.
+/// The blocked clients of one worker, ordered by their next timer.
 class WaitTimes {
  public:
   void add(uint64_t at_ms, SessionId id) { times_.emplace(at_ms, pack(id)); }

@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-/// A key, and what WATCH saw of it.
+/// A watched key and its version fingerprint at the time of WATCH.
 struct WatchedKey {
   uint8_t database = 0;
   std::string name;
@@ -21,7 +21,7 @@ struct WatchedKey {
 class Watches {
  public:
   bool empty() const { return watched_.empty(); }
-  /// A key that is watched already stays as it was seen first.
+  /// Watches a key. A key that is already watched keeps its first fingerprint.
   void add(const KeyRef& key, uint64_t witness) {
     if (names_.emplace(key.database, key.key).second) {
       watched_.push_back({key.database, std::string(key.key), witness});
@@ -29,7 +29,7 @@ class Watches {
   }
   const std::vector<WatchedKey>& all() const { return watched_; }
   void clear() { take(); }
-  /// Watches nothing any more. What the keys are stays where it is in memory.
+  /// Removes and returns all watched keys. References to the elements stay valid.
   std::vector<WatchedKey> take() {
     names_.clear();
     return std::exchange(watched_, {});

@@ -35,7 +35,7 @@ class ScriptCaller : public boost::intrusive::list_base_hook<
   virtual std::string_view abort_reason(uint64_t running_ms) = 0;
 };
 
-/// The state that the scripts and procedures of one worker share. One thread.
+/// The state that the scripts and procedures of one worker share. Not thread-safe.
 class WorkerScripts {
  public:
   WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store,
@@ -53,7 +53,7 @@ class WorkerScripts {
   /// These return null if the worker's limit is reached.
   [[nodiscard]] ScriptRunner* take_runner();
   [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
-  /// These end whatever still runs.
+  /// These return an object to its pool, and abort whatever it is still running.
   void give_back(ScriptRunner* runner);
   void give_back(std::unique_ptr<ScriptSession> session);
 
@@ -74,7 +74,7 @@ class WorkerScripts {
   void add_caller(ScriptCaller& caller) { callers_.push_back(caller); }
   void note_running(CommandRunner* runner) { running_.push_back(runner); }
   void note_ended(CommandRunner* runner) { std::erase(running_, runner); }
-  /// Answers the questions about running scripts.
+  /// Answers the cluster-wide queries about running scripts.
   Tally answer(const Question& question);
 
  private:
@@ -89,8 +89,8 @@ class WorkerScripts {
   std::map<std::shared_ptr<const User>, std::string> rules_;
   std::map<std::string, std::shared_ptr<const User>> users_;
   std::map<uint64_t, bool> confined_;
-  uint64_t last_request_id_;         // odd, so that it is never 0
-  std::vector<uint64_t> completed_;  // a direct-mapped cache
+  uint64_t last_request_id_;  // Always odd, so that it is never 0.
+  std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
   boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;
   std::vector<CommandRunner*> running_;
   std::string last_body_;

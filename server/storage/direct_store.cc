@@ -9,7 +9,8 @@
 
 namespace kindred {
 
-/// A large record that is still the block which was stored is not checked again.
+/// Decodes a record. A large record that is still in its original block skips checksum
+/// verification.
 LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
   if (record.size() < kLargeValueBytes) [[likely]] {
     return decode_record(key, record, state)    ? LoadStatus::kLoaded
@@ -33,7 +34,7 @@ bool DirectStore::is_storing(const KeyRef& key) {
   return is_being_made(stored_key_);
 }
 
-/// Another write of `stored_key_` comes.
+/// Marks the background writes of `stored_key_` as superseded by a newer write.
 void DirectStore::replace_making() {
   for (auto& [stored_key, making] : making_) {
     making->is_replaced = making->is_replaced || stored_key == stored_key_;
@@ -109,8 +110,8 @@ void DirectStore::add_own_figures(plugins::EngineStats* stats) const {
   }
 }
 
-/// The engine would copy a record that shares its block with many others, as those of a transaction
-/// do. A long string gets a block of its own on another thread.
+/// If a record shares its block with others, as in a transaction, the engine would copy it on the
+/// worker thread. Large strings are therefore copied into their own block in the background.
 StoreStatus DirectStore::store_owned(const KeyRef& key, Value record, Durability durability,
                                      StoreToken token) {
   State state;
@@ -171,7 +172,7 @@ void DirectStore::quarantine(const KeyRef& key) {
   }
 }
 
-/// Each turn removes a few elements of collections that are gone, until none are left.
+/// Each event loop iteration also removes a few elements of deleted collections, until none remain.
 void DirectStore::flush() {
   constexpr size_t kSweptInTurn = 256;
   large_records_.clear();
@@ -211,7 +212,7 @@ bool DirectStore::deliver_made(StoreClient& client) {
   return has_delivered;
 }
 
-/// False where `stored_key_` is none that is kept here.
+/// Completes a load from `collections_`. Returns false if `stored_key_` is not there.
 bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
   const auto kept = collections_.find(stored_key_);
   if (kept == collections_.end()) {
@@ -242,7 +243,7 @@ bool DirectStore::deliver_loads(StoreClient& client) {
     State state;
     LoadStatus result = try_load(load.key, &state);
     if (result != LoadStatus::kPending) {
-      state.own();  // who is told may store
+      state.own();  // The callback may write to the engine, which invalidates views.
     } else if (const plugins::Status status = engine_.get(stored_key_, &record); status.ok()) {
       result = read(load.key, record, &state);
     } else {
@@ -273,7 +274,7 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
     }
   };
   for (auto& [token, range, after] : std::exchange(ranges_, {})) {
-    // A range sees all that was stored before it.
+    // A range read must see all earlier writes.
     const bool waits = !making_.empty() && making_.front().second->number <= after;
     if (waits || !range.go_on(engine_, partitions_, record_of)) {
       ranges_.push_back({token, std::move(range), after});

@@ -18,15 +18,15 @@
 
 namespace kindred {
 
-/// For an engine that never blocks: every call goes straight to it.
+/// A StateStore for non-blocking engines. It calls the engine directly on the worker thread.
 class DirectStore final : public StateStore {
  public:
-  /// Runs `job` on another thread, then `then` on this one, outside of any step.
+  /// Runs `job` on a background thread, and then `then` on the worker thread between shard steps.
   using RunAside = std::function<void(std::function<void()> job, std::function<void()> then)>;
 
-  /// `engine` outlives the store. `wake` is called where deliver() has left some of a long range to
-  /// its next call, which should not be in the same turn.
-  /// `run_aside` is for the copies that large records need; empty: they are made at once.
+  /// `engine` must outlive the store. `wake` requests another deliver() call in a later event loop
+  /// iteration. `run_aside` encodes and verifies large records in the background; if it is empty,
+  /// that work runs inline.
   DirectStore(plugins::Engine& engine, std::function<void()> wake, RunAside run_aside = {})
       : engine_(engine), wake_(std::move(wake)), run_aside_(std::move(run_aside)) {}
 
@@ -47,8 +47,9 @@ class DirectStore final : public StateStore {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
-  /// From now on a large collection that changes lies here alone, as the shard has it. The engine
-  /// has kRecordLeftOut in its place. Only for an engine that is nothing but this process's memory.
+  /// Makes the store keep large collections as objects shared with the shard, without serializing
+  /// them. The engine holds only the placeholder `kRecordLeftOut`, so this is valid only for
+  /// in-memory engines.
   void keep_collections() { keeps_collections_ = true; }
   bool keeps_collections() const override { return keeps_collections_; }
   void add_own_figures(plugins::EngineStats* stats) const override;
@@ -59,23 +60,24 @@ class DirectStore final : public StateStore {
  private:
   struct Load {
     StoreToken token;
-    KeyRef key;  // views key_bytes
+    KeyRef key;  // Points into key_bytes.
     std::string key_bytes;
   };
 
-  /// A write whose record is being made. Loads of its key, and ranges, wait for it.
+  /// A write whose record is being encoded in the background. Loads of its key and range reads wait
+  /// for it.
   struct Making {
     State state;
     StoreToken token = 0;
     uint64_t number = 0;
-    Value record;  // the other thread's, until `is_made`
+    Value record;  // Only the background thread may access this until `is_made` is set.
     bool is_made = false;
-    bool is_replaced = false;  // by a later write
+    bool is_replaced = false;  // True if a later write has superseded this one.
   };
   struct Range {
     StoreToken token;
     RangeRead read;
-    uint64_t last_making;  // before it
+    uint64_t last_making;  // The number of the last background write that this read must see.
   };
   struct Checking {
     StoreToken token = 0;
@@ -96,15 +98,17 @@ class DirectStore final : public StateStore {
   SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
   const RunAside run_aside_;
-  std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;  // by stored key, in order
+  /// Background writes and their engine keys, oldest first.
+  std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;
   std::list<std::shared_ptr<Checking>> checking_;
   bool keeps_collections_ = false;
-  std::unordered_map<std::string, std::shared_ptr<const Collection>> collections_;  // by stored key
+  /// The large collections held in memory, by engine key.
+  std::unordered_map<std::string, std::shared_ptr<const Collection>> collections_;
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;
   uint64_t last_making_ = 0;
-  std::vector<Range> ranges_;  // asked within a step, read after it
+  std::vector<Range> ranges_;  // Range reads that deliver() has yet to complete.
   std::vector<Load> loads_;
   std::vector<RangeEntry> entries_;
   KeyPrefetcher prefetcher_;

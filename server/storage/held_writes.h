@@ -9,15 +9,15 @@
 
 namespace kindred {
 
-/// The writes of a run that began while the disk took none. What the next start must know of this
-/// run has to be on disk before the first of them, so that is tried again ahead of each. Any
-/// thread.
+/// Rejects writes on a node that started with an unwritable disk, until its startup metadata has
+/// been saved. Recovery needs that metadata to be on disk before any data, so each write first
+/// retries saving it. Thread-safe.
 class HeldWrites {
  public:
-  /// `prepare` is called by one thread at a time, and no more once it was ok.
+  /// `prepare` saves the metadata. Calls to it are serialized and stop after the first success.
   explicit HeldWrites(std::function<plugins::Status()> prepare) : prepare_(std::move(prepare)) {}
 
-  /// Ok: they may go on. Else why they may not. Blocks.
+  /// Returns kOk if writes may proceed, or the error from `prepare`. May block.
   [[nodiscard]] plugins::Status let_go() {
     if (!is_held()) {
       return plugins::Status();

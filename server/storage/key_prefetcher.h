@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-/// Tells an engine which keys are looked at next; uses its memory again.
+/// Encodes keys into reusable buffers and asks the engine to prefetch them.
 class KeyPrefetcher {
  public:
   void prefetch(plugins::Engine& engine, std::span<const KeyRef> keys);

@@ -10,18 +10,18 @@
 
 namespace kindred {
 
-/// The thread that gives large records to the engine, one at a time.
+/// A thread that writes large records to the engine, one at a time.
 class LargeWriter {
  public:
-  /// `write` is called on the thread that this has from its first record on.
+  /// `write` runs on the writer's thread, which starts on the first submit().
   explicit LargeWriter(std::function<void(const GroupedWrite&)> write) : write_(std::move(write)) {}
   ~LargeWriter();
   LargeWriter(const LargeWriter&) = delete;
   LargeWriter& operator=(const LargeWriter&) = delete;
 
-  /// They stay as they are until they were written.
+  /// Queues the writes, which must stay valid and unchanged until they complete.
   void submit(const std::vector<const GroupedWrite*>& writes);
-  /// Waits until all are through. Nothing is submitted meanwhile.
+  /// Waits for all queued writes. Must not run concurrently with submit().
   void finish();
 
  private:

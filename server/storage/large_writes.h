@@ -12,44 +12,45 @@
 
 namespace kindred {
 
-/// A worker's large writes on their way to the engine: each goes by itself, so that nobody else's
-/// write waits for it. Keeps the order: later writes of their keys, and range reads, which see all
-/// writes before them, wait here until they are through.
+/// A worker's pending large writes. They bypass group commit so that they do not delay other
+/// writes. To preserve ordering, later writes to the same keys and later range reads also wait in
+/// this queue.
 class LargeWrites {
  public:
-  /// Whether the write has to go this way.
+  /// Returns true if the write is large, or its key already has a write in this queue.
   [[nodiscard]] bool takes(const GroupedWrite& write) const;
-  /// Copies the key, and the record or state where it is borrowed.
+  /// Queues a write, copying its key and any bytes that it does not own.
   void add(const GroupedWrite& write);
   void add(RangeAsked range);
   bool empty() const { return entries_.empty(); }
 
-  /// As WriteGroup::give_up_changes(), of those that have not gone to the engine.
+  /// Like WriteGroup::give_up_changes(), for writes that have not been submitted yet.
   void give_up_changes(std::string_view stored_key);
-  /// The last write of the key that is here; null: none. Stays where it is until it is taken.
+  /// Returns the key's latest queued write, or null. The pointer is valid until that write leaves
+  /// the queue.
   const GroupedWrite* find(std::string_view stored_key) const;
 
-  /// Moves to `group` what waits for nothing any more, and returns the large ones that may go to
-  /// the engine now. `is_grouped`: whether a group has a write of the key that is not settled.
+  /// Moves unblocked small writes and range reads to `group`, and returns the large writes that can
+  /// now be submitted. `is_grouped` reports whether a key has an unfinished write in a group.
   std::vector<const GroupedWrite*> go_on(const std::function<bool(std::string_view)>& is_grouped,
                                          WriteGroup* group);
-  /// All that has not gone to the engine, in its order.
+  /// Moves all unsubmitted entries to `group`, in order.
   void leave(WriteGroup* group);
 
   struct Entry {
     std::string stored_key;
     UnencodedRecord unencoded;
     GroupedWrite write;
-    std::optional<RangeAsked> range;  // in place of a write
+    std::optional<RangeAsked> range;  // Set if this entry is a range read instead of a write.
     bool is_under_way = false;
   };
-  /// Takes out one that went to the engine, now that it is over.
+  /// Removes and returns the entry of a completed write.
   std::list<Entry> take(const GroupedWrite* write);
 
  private:
   static void move_to(Entry& entry, WriteGroup* group);
 
-  std::list<Entry> entries_;  // in their order
+  std::list<Entry> entries_;  // Ordered oldest first.
 };
 
 }  // namespace kindred

@@ -13,12 +13,14 @@ namespace {
 
 constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
-constexpr char kQuarantinedMark = '\x7d';   // or log record
-constexpr size_t kLeftOutBytes = 64 << 10;  // so a page has few such records, which may need a load
+constexpr char kQuarantinedMark = '\x7d';  // Used for reap round markers and log records.
+// The size charged for a placeholder. It limits their number per page, because each may need a
+// load.
+constexpr size_t kLeftOutBytes = 64 << 10;
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
-// Siblings with their values taken off, for readers that want to know of keys alone. A record that
-// can't be read stays as it is, so that the reader sees the damage.
+// Strips the values from a record, for readers that need only keys and metadata. A corrupt record
+// is returned unchanged, so that the reader detects the corruption.
 std::string without_values(const KeyRef& key, std::string_view record) {
   State state;
   if (!decode_record(key, record, &state)) {
@@ -47,7 +49,7 @@ bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_han
     const bool follows = piece.record == nullptr;
     entry.record = {follows ? rest.data() + piece.key_size : piece.record, piece.record_size};
     if (decode_stored_key(rest.substr(0, piece.key_size), partitions, &entry.key)) {
-      // By patterns that came since it was read, it may be another layer's.
+      // Keyspace rules may have changed since the read and moved the key to another partition.
       if (is_of_all_layers || entry.key.partition == partition) {
         out->push_back(entry);
       }
@@ -79,7 +81,7 @@ void RangeContent::check_large() {
     key.hash = one.key_hash;
     const std::string_view record = one.record.bytes();
     if (!is_sound_large_record(key, record)) {
-      continue;  // whoever decodes it finds that too
+      continue;  // The corruption is reported when the record is decoded.
     }
     large.push_back(one);
     if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
@@ -144,7 +146,8 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
                          const InventoryTaker& taker) {
   Inventory inventory;
   State state;
-  std::vector<bool> known(partitions.layers());  // of the slots being read, by layer
+  // For each ring layer, whether the current slot range can be skipped.
+  std::vector<bool> known(partitions.layers());
   const auto look = [&](std::string_view stored_key, std::string_view record) {
     KeyRef key;
     if (!decode_stored_key(stored_key, partitions, &key)) {

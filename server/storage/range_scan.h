@@ -12,82 +12,87 @@
 
 namespace kindred {
 
-/// Part of a partition, owned.
+/// One page of records read from a partition. It owns their bytes.
 struct RangeContent {
   plugins::Status status;
   bool done = false;
   uint16_t partition = 0;
-  bool is_of_all_layers = false;  // hints
-  std::string bytes;              // stored keys and records, one after the other
+  bool is_of_all_layers = false;  // True for hint scans, which cover all ring layers.
+  std::string bytes;  // The concatenated engine keys and small records.
   struct Piece {
     size_t key_size;
     size_t record_size;
-    const char* record = nullptr;  // null: it follows the key
+    /// Points to a large record. Null if the record follows its key in `bytes`.
+    const char* record = nullptr;
   };
   std::vector<Piece> pieces;
-  std::vector<CheckedRecord> unchecked;  // large records lie here instead
-  /// Those of them that are sound, and what a large hint is to be delivered as.
+  std::vector<CheckedRecord> unchecked;  // Owns the large records, which are not stored in `bytes`.
+  /// The large records whose checksums are valid, plus the deliverable form of each large hint.
   std::vector<CheckedRecord> large;
 
-  /// Fills `large`. That takes long, so it is not for a worker's thread.
+  /// Verifies the large records and populates `large`. This is slow, so call it off the worker
+  /// thread.
   void check_large();
 
-  /// Views into this, the partition's alone; false where a stored key is damaged, which is left
-  /// out. Adds the large records to `in_hand`.
+  /// Sets `out` to views of the records that belong to the partition, and adds the large ones to
+  /// the cache `in_hand`. Corrupt engine keys are skipped and make it return false.
   bool entries(const KeyPartitions& partitions, LargeRecords* in_hand,
                std::vector<RangeEntry>* out) const;
 };
 
-/// A part of a partition being read. The keys of other layers between its own cost time too: it
-/// pauses where there are many, so that whoever waits for the same thread gets its turn. What is
-/// read after a pause is as it is then.
+/// A resumable read of one page of a partition. Keys of other ring layers are interleaved with the
+/// partition's own, so the read pauses after skipping many of them to let other work run. It is not
+/// a snapshot across pauses.
 class RangeRead {
  public:
-  /// Keys of other layers that are looked at between two pauses.
+  /// The number of keys from other ring layers to skip before pausing.
   static constexpr size_t kOthersAtOnceMax = 4096;
 
   explicit RangeRead(const FetchRange& asked) : range_(asked), after_key_(asked.after_key) {}
 
-  /// Makes the record for which the engine has kRecordLeftOut.
+  /// Builds the actual record for a key that holds the placeholder `kRecordLeftOut`.
   using RecordOf = std::function<void(std::string_view stored_key, std::string* record)>;
-  /// Reads on, on whatever thread the engine allows; false where it pauses.
+  /// Continues the read on any thread that may use the engine. Returns false if it paused and must
+  /// be called again.
   [[nodiscard]] bool go_on(plugins::Engine& engine, const KeyPartitions& partitions,
                            const RecordOf& record_of = nullptr);
-  /// Once there is no more to read; the read is over.
+  /// Returns the result once the read has finished.
   RangeContent take_content() { return std::move(content_); }
 
  private:
   void add(std::string_view stored_key, std::string_view record, const KeyPartitions& partitions);
 
-  FetchRange range_;       // its after_key is
-  std::string after_key_;  // this
-  std::string next_;       // the stored key to go on at after a pause
+  FetchRange range_;  // Its after_key view may dangle; use after_key_.
+  std::string after_key_;  // An owned copy of the request's after_key.
+  std::string next_;  // The engine key at which to resume after a pause.
   RangeContent content_;
   size_t content_bytes_ = 0;
 };
 
-/// What is found at start.
+/// The result of scanning the engine at startup.
 struct Inventory {
   plugins::Status status;
   uint64_t records = 0;
   uint64_t damaged = 0;
-  uint64_t known_copies = 0;  // whose records were not read
+  uint64_t known_copies = 0;  // The number of replicas skipped because they had a saved summary.
 };
 
-/// Who takes an inventory. `found` and `damaged` must not use the engine.
+/// Callbacks for the startup scan. `found` and `damaged` must not use the engine.
 struct InventoryTaker {
-  std::function<bool(uint32_t partition)> wanted;  // its records, marks and hints; asked of any
-  std::function<bool(uint32_t partition)> knows;   // its records need not be read; asked once
+  /// Returns true if the partition's records, metadata and hints should be reported.
+  std::function<bool(uint32_t partition)> wanted;
+  /// Returns true if the partition's records can be skipped. Called once per partition.
+  std::function<bool(uint32_t partition)> knows;
   std::function<void(const KeyRef&, const State&)> found;
   std::function<void(const KeyRef&)> damaged;
-  std::function<void(uint64_t records)> progress;  // now and then
+  std::function<void(uint64_t records)> progress;  // Called periodically.
 };
 
-/// Reads records, round marks and hints, and checks them.
+/// Reads and verifies all records, reap round markers, log records and hints.
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
                          const InventoryTaker& taker);
 
-/// The key under which a damaged record is put aside.
+/// Returns the engine key under which a corrupt record is quarantined.
 std::string quarantine_key(std::string_view stored_key);
 
 }  // namespace kindred

@@ -27,7 +27,7 @@ std::string rename_dir(const std::string& from, const std::string& to) {
   return failure ? "can't rename '" + from + "': " + failure.message() : "";
 }
 
-/// Where damaged files go; there may be some from this very second.
+/// Returns an unused directory name for the corrupt files.
 std::string free_place(const std::string& dir) {
   const std::string wanted = dir + ".damaged-" + std::to_string(std::time(nullptr));
   std::string place = wanted;
@@ -109,11 +109,11 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
   }
   plugins::OpenOptions source = options;
   source.salvages = true;
-  // Not through the registry: its own file may be what is damaged.
+  // Bypass Registry::open(), because the ENGINE identity file may itself be corrupt.
   plugins::OpenedEngine from = registry.find(engine)->open(source);
   if (from.status.ok()) {
     copy_everything(*from.engine, *to.engine, &salvage);
-    static_cast<void>(from.engine->close());  // what it would say is known already
+    static_cast<void>(from.engine->close());  // The source is already known to be corrupt.
     from.engine.reset();
   } else {
     ++salvage.ranges_lost;

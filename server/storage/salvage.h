@@ -7,24 +7,23 @@
 
 namespace kindred {
 
-/// What came of a salvage. `error` is empty where the engine's directory is sound again.
+/// The result of salvaging a corrupt engine directory. `error` is empty on success.
 struct Salvage {
   std::string error;
-  std::string aside;         // where the damaged files are now
-  uint64_t records = 0;      // kept
-  uint64_t ranges_lost = 0;  // of keys, in which something could not be read
+  std::string aside;  // The directory to which the corrupt files were moved.
+  uint64_t records = 0;  // The number of records recovered.
+  uint64_t ranges_lost = 0;  // The number of key ranges that could not be read completely.
 };
 
-/// Makes a new directory of an engine whose files are damaged, from all that can still be read: of
-/// a slot what comes before the first damaged place, so that nothing older than what was stored
-/// last turns up. The damaged files are put aside. Whoever held copies there must have them filled.
-/// No instance of the engine may be open; blocks for as long as reading and writing everything
-/// takes.
+/// Rebuilds a corrupt engine directory from its readable data and quarantines the old files. Each
+/// slot is copied only up to its first read error, so that overwritten values cannot reappear. The
+/// node must then bootstrap its replicas again.
+/// The engine must be closed. The call blocks until all data has been copied.
 Salvage salvage_engine(const plugins::Registry& registry, const std::string& engine,
                        const plugins::OpenOptions& options);
 
-/// Ends a salvage that the process's end cut short: call before the engine's directory is opened.
-/// What went wrong, or nothing.
+/// Completes or discards a salvage that a crash interrupted. Call it before opening the engine.
+/// Returns an error message, or an empty string on success.
 std::string finish_salvage(const std::string& dir);
 
 }  // namespace kindred

@@ -47,7 +47,8 @@ TakenSave take_save(plugins::Engine& engine) {
   if (found.not_found()) {
     return taken;
   }
-  // One that can't be read goes too: it might be readable next time.
+  // Remove an unreadable marker too. Otherwise a later start might read it and trust stale
+  // summaries.
   if (!KINDRED_BUG(save_mark_kept)) {
     plugins::WriteBatch batch;
     batch.remove(save_mark_key());

@@ -8,36 +8,39 @@
 #include "protocol/record/saved_copy.h"
 #include "replication/membership/cluster.h"
 
-// What a clean stop leaves in an engine of trees and counts, and what a start takes from there
-// (docs/design/anti-entropy.md). Blocking; on one thread, while nothing else uses the engine.
+// Saves each replica's Merkle tree and key counts on a clean shutdown, so that the next start can
+// skip scanning its records (see docs/design/anti-entropy.md). These functions block and need
+// exclusive use of the engine.
 
 namespace kindred {
 
-/// Whether copies can be saved there: what it holds must stay as it is while no node runs, and the
-/// mark's removal must be safe before anything is written.
+/// Returns true if the engine can hold replica summaries. It must be persistent and able to sync,
+/// because removing the shutdown marker has to be durable before any new write.
 [[nodiscard]] bool can_save_copies(const plugins::Capabilities& engine);
 
-/// After the last write of a run. The copies that `saved` tells nothing of are left out.
+/// Writes the summaries and then the shutdown marker. Call it after the last data write. Partitions
+/// for which `saved` returns nullopt are skipped.
 [[nodiscard]] plugins::Status save_copies(
     plugins::Engine& engine, const SaveMark& mark,
     const std::function<std::optional<SavedCopy>(uint16_t partition)>& saved);
 
-/// The mark that was found: it is gone from the engine, synced.
+/// The clean-shutdown marker, if a valid one was found and durably removed.
 struct TakenSave {
   plugins::Status status;
   std::optional<SaveMark> mark;
 };
-/// At a start, before the first write.
+/// Reads and removes the clean-shutdown marker. Call it at startup before the first write.
 [[nodiscard]] TakenSave take_save(plugins::Engine& engine);
 
-/// Whether copies saved under the mark can be those of a node that goes by the document.
+/// Returns true if the marker matches the partition count and flush timestamp of the cluster
+/// configuration.
 [[nodiscard]] bool fits(const SaveMark& mark, const ClusterDocument& document);
 
-/// False where the save has no such copy, or it is damaged.
+/// Loads a replica's summary. Returns false if it is missing or corrupt.
 [[nodiscard]] bool load_saved_copy(plugins::Engine& engine, const SaveMark& mark,
                                    uint16_t partition, SavedCopy* copy);
 
-/// Frees their space.
+/// Deletes all saved summaries and the marker.
 [[nodiscard]] plugins::Status drop_saved_copies(plugins::Engine& engine);
 
 }  // namespace kindred

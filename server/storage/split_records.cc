@@ -25,14 +25,15 @@ bool is_head_of(std::string_view key, std::string_view value) {
   return is_collection_head(value) && has_kind(key, StoredKind::kRecord);
 }
 
-/// 0: it is no head, or not that of a huge record.
+/// Returns the element count if `value` is the head of a collection with kHugeElements or more,
+/// otherwise 0.
 uint64_t huge_elements_of(std::string_view key, std::string_view value) {
   CollectionHead head;
   const bool is_head = is_head_of(key, value) && decode_collection_head(hash_in(key), value, &head);
   return is_head && head.count >= kHugeElements ? head.count : 0;
 }
 
-/// Keeps short values side by side, in blocks that they share.
+/// Packs short values into shared blocks to reduce allocations.
 class ValueBlocks {
  public:
   Value keep(std::string_view bytes) {
@@ -61,7 +62,7 @@ plugins::OpenedEngine SplitRecords::open(std::unique_ptr<plugins::Engine> engine
   std::unique_ptr<SplitRecords> records(new SplitRecords(std::move(engine)));
   Status status = records->find_splits();
   if (!status.ok()) {
-    static_cast<void>(records->engine_->close());  // what went wrong first is told
+    static_cast<void>(records->engine_->close());  // Report the original error instead.
     return {std::move(status), nullptr};
   }
   return {Status(), std::move(records)};
@@ -84,7 +85,7 @@ Status SplitRecords::find_splits() {
     uint32_t life = 0;
     Dot dot;
     if (!decode_element_key(first, &key, &life, &dot)) {
-      left.begin = first + '\0';  // damaged: no record refers to it
+      left.begin = first + '\0';  // Skip the corrupt key, which belongs to no collection.
       continue;
     }
     last_life_ = std::max(last_life_, life);
@@ -109,7 +110,7 @@ void SplitRecords::count() {
   has_garbage_.store(!garbage_.empty(), std::memory_order_relaxed);
 }
 
-/// Looks up what became of a record whose last write failed.
+/// Reads the head record to determine whether a failed write took effect.
 Status SplitRecords::settle(const std::string& record_key) {
   std::string record;
   CollectionHead head;
@@ -137,7 +138,7 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
   while (status.code == StatusCode::kNoSpace && has_garbage() && sweep(kSweptAtOnceMax) > 0) {
     status = write(batch, durability, &written);
   }
-  // More goes than came, or what is written and deleted again and again would pile up.
+  // Sweep twice as many records as were written, so that garbage cannot accumulate.
   size_t owed = status.ok() ? 2 * written : 0;
   while (owed > 0 && has_garbage()) {
     const size_t swept = sweep(std::clamp(owed, kSweptMin, kSweptAtOnceMax));
@@ -161,7 +162,7 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
     std::unique_lock lock(mutex_);
     if (!is_known(key)) {
       lock.unlock();
-      return engine_->put(key, value, durability);  // a batch would be a copy
+      return engine_->put(key, value, durability);  // Avoid copying the value into a batch.
     }
   }
   return Engine::put(key, value, durability);
@@ -185,7 +186,8 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
                                           : rewrite(batch, durability, written);
 }
 
-/// Logged at least: a head and its elements are to be lost together, if at all.
+/// Applies a batch that involves split collections. It uses at least kAsync, so that a crash cannot
+/// separate a head from its elements.
 Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability,
                              size_t* written) {
   Rewriting rewriting(*this, batch);
@@ -249,7 +251,7 @@ size_t SplitRecords::sweep(size_t count_max) {
   const std::lock_guard lock(mutex_);
   is_sweeping_ = false;
   if (!status.ok()) {
-    return 0;  // the next write tries again
+    return 0;  // The next write retries the sweep.
   }
   if (is_last) {
     garbage_.pop_front();
@@ -309,7 +311,8 @@ Status SplitRecords::get_state(std::string_view key, std::string* value, State* 
   {
     std::unique_lock lock(mutex_);
     readers_.emplace(record_key, &reader);
-    // A write that began before knows nothing of this reader.
+    // Wait for any write already in progress, because it has not saved its removed elements for
+    // this reader.
     if (const auto writing = being_written_.find(record_key); writing != being_written_.end()) {
       const uint64_t write = writing->second;
       written_.wait(lock, [&] {
@@ -326,8 +329,9 @@ Status SplitRecords::get_state(std::string_view key, std::string* value, State* 
   return status;
 }
 
-/// As the head has it: what came later is left out, and what went later is taken in. Where anything
-/// is amiss the head stays, which nobody takes for a record.
+/// Assembles the collection as of its head record, skipping elements added since and restoring
+/// those removed since. If the count or digest does not match, `value` keeps the head, which
+/// callers reject as corrupt.
 Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::string* value,
                                    State* state) {
   Status status = engine_->get(key, value);
@@ -376,7 +380,7 @@ Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::st
     sum += digest_of(sibling.dot);
   }
   if (siblings.size() == head.count && sum == head.sum) {
-    // What a flush made dead may lie under a later floor.
+    // Drop register versions below the floor, which a database flush may have left on disk.
     const auto is_over = [&head](const Sibling& sibling) {
       return sibling.is_register && sibling.dot < head.state.floor;
     };

@@ -20,14 +20,14 @@
 
 namespace kindred {
 
-/// Stands before an engine and keeps the records of large collections in parts: a head, and a
-/// record an element. Whoever uses it reads full records all the same, each as it was at one
-/// moment. What is put under a change_key() changes such a record, and writes no more than that. Of
-/// a record that is gone the elements go little by little: with later writes, and by sweep(). The
-/// engine's capabilities stay.
+/// An engine wrapper that splits each large collection into a head record and one record per
+/// element. Readers still get a consistent, complete record. A put under a change_key() updates the
+/// collection incrementally.
+/// Elements of deleted collections are removed gradually, by later writes and by sweep(). The
+/// wrapped engine's capabilities are unchanged.
 class SplitRecords final : public plugins::Engine {
  public:
-  /// Looks up which records are in parts: one read for each of them.
+  /// Wraps `engine` and indexes its split collections, reading the head of each.
   [[nodiscard]] static plugins::OpenedEngine open(std::unique_ptr<plugins::Engine> engine);
 
   plugins::Capabilities capabilities() const override { return engine_->capabilities(); }
@@ -49,56 +49,58 @@ class SplitRecords final : public plugins::Engine {
   plugins::Status checkpoint(const std::string& dir) override { return engine_->checkpoint(dir); }
   plugins::Status close() override { return engine_->close(); }
 
-  /// As get(), but a huge record (kHugeElements) is not assembled: `*huge_elements` tells of how
-  /// many it is, and is 0 for all others.
+  /// Like get(), but does not assemble a collection with kHugeElements or more. It sets
+  /// `*huge_elements` to the element count of such a collection, and to 0 otherwise.
   plugins::Status get_unless_huge(std::string_view key, std::string* value,
                                   uint64_t* huge_elements);
-  /// As get(), but a record in parts comes as `*state`, which owns its values. That is never
-  /// written for any other, and where it is damaged.
+  /// Like get(), but decodes a split collection into `*state`, which owns its values. `*state` is
+  /// left unchanged if the record is not split or is corrupt.
   plugins::Status get_state(std::string_view key, std::string* value, State* state);
-  /// As scan(), with kRecordLeftOut in place of huge records.
+  /// Like scan(), but returns the placeholder `kRecordLeftOut` for collections with kHugeElements
+  /// or more.
   plugins::Status scan_without_huge(std::string_view begin, std::string_view end,
                                     plugins::ScanVisitor visitor) {
     return scan(begin, end, /*wants_huge=*/false, visitor);
   }
 
-  /// Whether elements of records that are gone still take room.
+  /// Returns true if elements of deleted collections still await removal.
   bool has_garbage() const { return has_garbage_.load(std::memory_order_relaxed); }
-  /// Removes some elements of one life that is over, and tells how many. 0 where nothing can be
-  /// removed now.
+  /// Removes up to `count_max` elements of one obsolete generation and returns their number, which
+  /// is 0 if none can be removed now.
   size_t sweep(size_t count_max);
 
-  /// Records in parts, or about to be.
+  /// Returns the number of records that are, or may be, split.
   size_t split_count() const { return split_count_.load(std::memory_order_relaxed); }
 
  private:
-  /// What the head of a record says.
+  /// The cached counters of a CollectionHead.
   struct Split {
     uint32_t life = 0;
     uint64_t change = 0;
     uint64_t count = 0;
     uint64_t sum = 0;
   };
-  /// Assembles a record. What is taken away meanwhile is kept for it.
+  /// A read that is assembling a collection. Concurrent writes save the elements that they remove
+  /// here, which gives the read a snapshot.
   struct Reader {
     struct Removed {
-      uint64_t change = 0;  // which took it away
+      uint64_t change = 0;  // The number of the update that removed the element.
       std::string key;
       std::string value;
     };
     std::vector<Removed> removed;
   };
-  /// Elements of a record that is not in parts any more, or has others.
+  /// The leftover elements of a collection that was deleted or rewritten.
   struct Garbage {
     std::string record_key;
-    StoredKeyRange range;  // begins where the next ones are
+    StoredKeyRange range;  // The part of the key range that has not been swept yet.
   };
   class Rewriting;
 
   explicit SplitRecords(std::unique_ptr<plugins::Engine> engine) : engine_(std::move(engine)) {}
 
   plugins::Status find_splits();
-  /// `written`: how many records of the engine the batch came to.
+  /// Applies the batch and sets `written` to the number of engine operations that it expanded to.
   plugins::Status write(const plugins::WriteBatch& batch, plugins::Durability durability,
                         size_t* written);
   plugins::Status put_among_split(std::string_view key, std::string_view value,
@@ -111,7 +113,7 @@ class SplitRecords final : public plugins::Engine {
   plugins::Status scan(std::string_view begin, std::string_view end, bool wants_huge,
                        plugins::ScanVisitor visitor);
 
-  // Under the lock.
+  // The following methods require mutex_ to be held.
   bool is_known(std::string_view record_key) const {
     return splits_.contains(record_key) || unsure_.contains(record_key);
   }
@@ -123,18 +125,19 @@ class SplitRecords final : public plugins::Engine {
   std::atomic<size_t> split_count_{0};
   std::atomic<bool> has_garbage_{false};
 
-  mutable std::mutex mutex_;  // of all below; not held while the engine is written to
+  mutable std::mutex mutex_;  // Guards the members below. It is not held during engine writes.
   std::condition_variable written_;
-  std::map<std::string, Split, std::less<>> splits_;  // by the key of the record
-  /// Records of which nobody knows whether the last write of them came through, and the lives that
-  /// they may have.
+  std::map<std::string, Split, std::less<>> splits_;  // The split collections, by engine key.
+  /// Collections whose last write has an unknown outcome, with the generations that may exist on
+  /// disk.
   std::map<std::string, std::vector<uint32_t>, std::less<>> unsure_;
   uint32_t last_life_ = 0;
-  std::unordered_multimap<std::string, Reader*> readers_;    // by the key of the record
-  std::unordered_map<std::string, uint64_t> being_written_;  // the same; by which write
+  std::unordered_multimap<std::string, Reader*> readers_;  // The reads in progress, by engine key.
+  /// The sequence number of the write in progress for each engine key.
+  std::unordered_map<std::string, uint64_t> being_written_;
   uint64_t writes_ = 0;
   std::deque<Garbage> garbage_;
-  bool is_sweeping_ = false;  // the first of it
+  bool is_sweeping_ = false;  // True while a thread is sweeping garbage_.front().
 };
 
 }  // namespace kindred

@@ -12,10 +12,12 @@ using plugins::Status;
 using plugins::StatusCode;
 using plugins::WriteBatch;
 
-constexpr size_t kAheadBytes = size_t{1} << 20;  // of elements that are written before their head
-/// A full record that differs from what is there in more elements begins a new life.
+// The batch size for elements that are written before their head.
+constexpr size_t kAheadBytes = size_t{1} << 20;
+/// If an overwrite changes more elements than this, the collection is written as a new generation.
 constexpr size_t kDifferingMax = 32'768;
-/// LMDB looks at all keys together that begin with the same 510 bytes.
+/// Collections with longer keys are not split, because the LMDB engine puts all keys with the same
+/// first 510 bytes in one record.
 constexpr size_t kKeyBytesMax = 400;
 
 [[gnu::noinline]] bool has_many_elements(std::string_view key, std::string_view record) {
@@ -23,7 +25,7 @@ constexpr size_t kKeyBytesMax = 400;
          sibling_count(record) >= kManyElements;
 }
 
-/// Whether a record is worth being kept in parts.
+/// Returns true if the record has enough elements to be split.
 bool is_many(std::string_view key, std::string_view record) {
   constexpr size_t kElementBytesMin = 2;
   return record.size() > kManyElements * kElementBytesMin && has_many_elements(key, record);
@@ -261,7 +263,7 @@ Status SplitRecords::Rewriting::change(const std::string& key, std::string_view 
   std::vector<Dot> removed;
   State state;
   if (!decode_collection_change(hash_in(key), bytes, &removed, &state)) {
-    return Status(StatusCode::kInvalidArgument, "a change of a record can't be read");
+    return Status(StatusCode::kInvalidArgument, "could not decode a collection update");
   }
   std::optional<Split> split = find(key);
   if (!split) {
@@ -301,7 +303,7 @@ Status SplitRecords::Rewriting::change_unsplit(const std::string& key,
   const Status found = get_unsplit(key, &record);
   if (!found.ok() || !decode_record(key_with_hash(key), record, &state)) {
     return found.ok() || found.not_found()
-               ? Status(StatusCode::kInvalidArgument, "a change of a record that is not there")
+               ? Status(StatusCode::kInvalidArgument, "the collection to update is missing or corrupt")
                : found;
   }
   std::vector<const Sibling*> added;
@@ -325,7 +327,7 @@ Status SplitRecords::Rewriting::change_unsplit(const std::string& key,
 void SplitRecords::Rewriting::keep_for_readers(const std::string& key, uint64_t change) {
   std::string value;
   if (!records_.engine_->get(element_key_, &value).ok()) {
-    return;  // what is put together will not be complete, and say so
+    return;  // A reader that needs this element will detect that it is missing.
   }
   const auto [first, last] = records_.readers_.equal_range(key);
   for (auto reader = first; reader != last; ++reader) {

@@ -13,36 +13,40 @@
 
 namespace kindred {
 
-/// Whether the engine can't take such a write as it is.
+/// Returns true if the write is a collection change or a large collection, and must be expanded
+/// into element records.
 bool is_in_parts(std::string_view key, std::string_view value);
 
-/// Makes of a batch one that the engine understands. Under the lock, but for what takes long:
-/// the constructor and write_ahead().
+/// Expands a batch into writes of head and element records. Methods that access shared state
+/// require the SplitRecords mutex. The slow ones, the constructor and write_ahead(), run without
+/// it.
 class SplitRecords::Rewriting {
  public:
-  /// `batch` outlives this.
+  /// `batch` must outlive this object.
   Rewriting(SplitRecords& records, const plugins::WriteBatch& batch);
 
   plugins::Status prepare();
-  /// Writes the elements of new lives, which nobody sees yet.
+  /// Writes the elements of new generations. They stay invisible until their head is written.
   plugins::Status write_ahead();
   const plugins::WriteBatch& rest() const { return out_; }
   std::vector<std::string> keys() const;
-  /// How many records the engine is to write or remove.
+  /// Returns the total number of engine puts and deletes.
   size_t size() const;
-  /// The engine has it all.
+  /// Updates the index of split collections after the write has succeeded.
   void finish();
-  /// The engine failed, and may have it all the same.
+  /// Marks the affected collections as uncertain after a failed write, which may still have been
+  /// applied.
   void give_up();
 
  private:
   struct Life {
-    std::string key;  // of its record
+    std::string key;  // The engine key of the collection.
     uint32_t number = 0;
     State state;
   };
 
-  /// `many`: what it puts, where that is to be kept in parts; else never written.
+  /// Expands one operation. `many` is its decoded value if that has to be split, otherwise an empty
+  /// state.
   plugins::Status add(const plugins::WriteBatch::Operation& operation, State many);
   std::optional<Split> find(const std::string& key) const;
   void end_life(const std::string& key);
@@ -51,27 +55,30 @@ class SplitRecords::Rewriting {
                    plugins::WriteBatch* to);
   void remove_element(const std::string& key, const Dot& dot, bool is_read, Split* split);
   plugins::Status put_many(const std::string& key, State state);
-  /// The dots of the elements that the engine has, ascending.
+  /// Lists the dots of the stored elements in ascending order.
   plugins::Status find_elements(const std::string& key, uint32_t life, std::vector<Dot>* dots);
-  /// A full record over one that is much the same: what differs is written.
+  /// Overwrites a collection by writing only the elements that differ from the stored ones in
+  /// `there`.
   void put_difference(const std::string& key, Split split, const std::vector<Dot>& there,
                       const State& state);
-  /// A record that is kept unsplit, as the batch has left it so far.
+  /// Reads an unsplit record, including the effect of earlier operations in this batch.
   plugins::Status get_unsplit(const std::string& key, std::string* record) const;
   plugins::Status change(const std::string& key, std::string_view bytes);
-  /// It is kept unsplit: by the version before, or as its key is long.
+  /// Applies a change to a collection stored as one record, because its key is too long to split or
+  /// an older release wrote it.
   plugins::Status change_unsplit(const std::string& key, const std::vector<Dot>& removed,
                                  const State& change);
-  /// The element of element_key_.
+  /// Saves the element at element_key_ for concurrent readers before it is removed.
   void keep_for_readers(const std::string& key, uint64_t change);
 
   SplitRecords& records_;
   const plugins::WriteBatch& batch_;
-  std::map<size_t, State> many_;  // by the place of their operations in it
+  std::map<size_t, State> many_;  // The decoded large collections, by operation index in the batch.
   plugins::WriteBatch out_;
   std::map<std::string, std::optional<Split>> staged_;
   std::deque<Life> begun_;
-  std::vector<std::pair<std::string, uint32_t>> ended_;  // lives, by the key of their record
+  /// The engine key and number of each generation that this batch makes obsolete.
+  std::vector<std::pair<std::string, uint32_t>> ended_;
   std::string bytes_;
   std::string element_key_;
 };

@@ -13,46 +13,48 @@
 
 namespace kindred {
 
-/// Hears what a store finished; a shard's steps of the same names.
+/// Receives completion callbacks from a StateStore. They correspond to the Shard methods with the
+/// same names.
 class StoreClient {
  public:
   virtual ~StoreClient() = default;
   virtual void stored(StoreToken token, bool ok) = 0;
-  /// The engine refused a write, which loads of the key don't see any more. `was_promised`: store()
-  /// had said kDone. `shown`: what loads see instead; null where that is not known, or a later
-  /// store() of the key stands in front of it. Comes before stored() of the same write.
+  /// Reports that the engine rejected a write, so loads no longer see it. `was_promised` is true if
+  /// store() had returned kDone. `shown` is the state that loads now see, or null if it is unknown
+  /// or a later write is pending. This is called before stored() for the same write.
   virtual void lost(const KeyRef& key, bool was_promised, const State& lost,
                     const State* shown) = 0;
   virtual void loaded(StoreToken token, LoadStatus status, const State& state) = 0;
-  /// In its place, where the client has the key in memory, as it has those that it amends. False
-  /// where it has not.
+  /// Lets the client complete a load from its own cached collection. If this returns false,
+  /// loaded() is called instead.
   virtual bool loaded_in_memory(StoreToken /*token*/, const KeyRef& /*key*/) { return false; }
-  /// A load of a huge collection has begun, and takes long. With 0 elements: it has ended.
+  /// Reports that a slow load of a huge collection has started, or has ended if `elements` is 0.
   virtual void loads_huge(uint64_t /*key_hash*/, uint64_t /*elements*/) {}
-  /// What it found, which is current. Comes before its loads are answered. False: it is dead, and
-  /// its head will do for these.
+  /// Passes a loaded collection to the client before the waiting loads complete. Returns false if
+  /// the collection is no longer live, in which case those loads need only its metadata.
   virtual bool loaded_collection(const KeyRef& /*key*/,
                                  const std::shared_ptr<const Collection>& /*all*/) {
     return true;
   }
   virtual void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                           bool done) = 0;
-  /// The engine takes no writes, for another reason than before, or takes them again (kNone).
-  /// `text`: the engine's own words.
+  /// Reports a new reason why the engine rejects writes, or kNone when it has recovered. `text` is
+  /// the engine's error message.
   virtual void storage_changed(StorageTrouble trouble, std::string_view text) = 0;
-  /// Stored bytes fail the engine's own checks where more than one record is concerned.
+  /// Reports corruption that the engine detected and that affects more than one record.
   virtual void engine_damaged(std::string_view text) = 0;
 };
 
-/// What a load is told that the engine refused. What fails its checks is put aside like a record
-/// that fails ours.
+/// Converts an engine read error to a LoadStatus. Corruption becomes kCorrupt, so that the record
+/// is quarantined.
 inline LoadStatus failed_load(const plugins::Status& status) {
   return status.code == plugins::StatusCode::kCorruption ? LoadStatus::kCorrupt
                                                          : LoadStatus::kFailed;
 }
 
-/// Keys' states over an engine, one store a worker, on the worker's thread. The first seven calls
-/// are those of ShardPorts and keep their promises; a store never calls back from within them.
+/// Loads and stores key states in an engine. Each worker has one store and uses it only on its own
+/// thread. Methods that share a name with ShardPorts have the same contract. Callbacks run only
+/// from deliver().
 class StateStore {
  public:
   virtual ~StateStore() = default;
@@ -61,56 +63,60 @@ class StateStore {
   virtual void load(const KeyRef& key, StoreToken token) = 0;
   [[nodiscard]] virtual StoreStatus store(const KeyRef& key, std::string_view record,
                                           Durability durability, StoreToken token) = 0;
-  /// The same for a record that is owned, so that it need not be copied.
-  // NOLINTNEXTLINE(performance-unnecessary-value-param): who stores later keeps it
+  /// Like store(), but takes ownership of the record to avoid a copy.
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): overrides keep the record
   [[nodiscard]] virtual StoreStatus store_owned(const KeyRef& key, Value record,
                                                 Durability durability, StoreToken token) {
     return store(key, record.bytes(), durability, token);
   }
-  /// The same for a state with large values that has no record yet, so that the caller's thread
-  /// need not copy them.
+  /// Like store(), but takes an unencoded state, so that its large values can be copied on another
+  /// thread.
   [[nodiscard]] virtual StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                                     Durability durability, StoreToken token) {
     return store_owned(key, Value::kept(large_records_.encode(key, state)), durability, token);
   }
-  /// Both as LargeRecordPorts has them.
+  /// See LargeRecordPorts for this method and keeps_collections().
   [[nodiscard]] virtual StoreStatus store_collection(const KeyRef& key,
                                                      const std::shared_ptr<const Collection>& all,
                                                      Durability durability, StoreToken token) = 0;
   virtual bool keeps_collections() const { return false; }
-  /// Adds what it holds itself to the engine's figures.
+  /// Adds data that the store holds outside the engine to `stats`.
   virtual void add_own_figures(plugins::EngineStats* /*stats*/) const {}
-  /// `change`: what encode_collection_change() made, of a record that is there. Needs SplitRecords.
+  /// Applies a change from encode_collection_change() to an existing collection. The engine must be
+  /// wrapped in SplitRecords.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,
                                           Durability durability, StoreToken token) = 0;
   [[nodiscard]] virtual bool is_storing(const KeyRef& /*key*/) { return false; }
   virtual void read_range(const FetchRange& range, StoreToken token) = 0;
   virtual void quarantine(const KeyRef& key) = 0;
 
-  /// Brings what try_load of the keys will look at near, all at the same time; may do nothing.
+  /// Prefetches the data that try_load() will need for these keys. It may do nothing.
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
-  /// Hands over what was asked since the last call, as one batch. Once a loop turn.
+  /// Submits the operations queued since the last call as one batch. Called once per event loop
+  /// iteration.
   virtual void flush() = 0;
   /// Whether flush() has held back writes that no client waits for: applied log entries and erased
   /// log records. They share the sync of the next batch instead of causing one.
   virtual bool has_deferred_writes() const { return false; }
-  /// Lets flush() submit them. The owner calls this if no other batch has come for kDeferMs.
+  /// Lets flush() submit the deferred writes. The worker calls this if no other batch has been
+  /// submitted for kDeferMs.
   virtual void release_deferred_writes() {}
   static constexpr uint64_t kDeferMs = 10;
-  /// Tells the client what is finished; returns whether there was anything. Outside of any step.
+  /// Runs the callbacks of completed operations, and returns true if there were any. Must not be
+  /// called during a shard step.
   virtual bool deliver(StoreClient& client) = 0;
-  /// From here on writes may be acknowledged without a sync, for as long as the store lives: an
-  /// engine that comes back from trouble may have forgotten some.
+  /// Declares that writes may be acknowledged without a sync from now on. This permanently disables
+  /// automatic recovery from storage errors, because the engine may have lost such writes.
   virtual void expect_unsynced() {}
-  /// Waits until all that was stored is with the engine. Nothing may be asked afterwards; what is
-  /// not delivered is dropped.
+  /// Waits until all writes have reached the engine and drops undelivered results. No operations
+  /// may follow.
   virtual void stop() = 0;
 
-  /// Needed for reading ranges; before the first of them.
+  /// Sets the key-to-partition mapping. Must be called before the first range read.
   void set_partitions(const KeyPartitions& partitions) { partitions_ = partitions; }
-  /// Has the large records that were loaded or read in this turn; flush() clears it.
+  /// Returns the cache of large records read in this event loop iteration. flush() clears it.
   LargeRecords& large_records() { return large_records_; }
-  /// Writes that the engine refused; after stop() of all.
+  /// Returns the number of writes that the engine rejected. The count is final after stop().
   uint64_t failed_writes() const { return failed_writes_; }
 
  protected:

@@ -13,20 +13,22 @@ namespace kindred {
 
 namespace {
 
-/// Above all kinds of stored keys but those put aside; never left there.
+/// The temporary key that probes write. It sorts after all live data.
 constexpr std::string_view kProbeKey = "\x7d probe";
 constexpr size_t kProbeBytes = 64 << 10;
-constexpr size_t kRetainedBatchBytes = 1 << 20;  // of a batch's memory, for the next one
+// A batch buffer larger than this is freed instead of reused.
+constexpr size_t kRetainedBatchBytes = 1 << 20;
 constexpr std::chrono::milliseconds kBackoffFirst{100};
 constexpr std::chrono::milliseconds kBackoffMax{5000};
 constexpr std::chrono::milliseconds kLongRead{5};
-/// A writer without work removes so many elements of collections that are gone, so often.
+/// An idle writer removes this many elements of deleted collections after each kSweepPause.
 constexpr size_t kSweptWhenIdle = 1024;
 constexpr std::chrono::milliseconds kSweepPause{10};
 constexpr size_t kReadersMax = 8;
-constexpr std::chrono::seconds kSoundFor{30};  // then trouble is taken for new trouble
+// The probe backoff resets after the engine has been healthy for this long.
+constexpr std::chrono::seconds kSoundFor{30};
 
-/// Whether the engine, not the batch, is to blame.
+/// Returns true if the error indicates a storage failure, as opposed to an invalid batch.
 bool is_trouble(plugins::StatusCode code) {
   return code == plugins::StatusCode::kIoError || code == plugins::StatusCode::kNoSpace ||
          code == plugins::StatusCode::kReadOnly || code == plugins::StatusCode::kCorruption;
@@ -69,7 +71,8 @@ void StorageThreads::set_partitions(const KeyPartitions& partitions) {
   partitions_ = partitions;
 }
 
-// A large record takes a reader for seconds. Small loads don't wait for that: they get another one.
+// A large record can occupy a reader for seconds. If all readers are stuck, start another so that
+// small reads do not wait.
 void StorageThreads::submit(std::vector<StorageRead>* loads) {
   bool are_all_held_up = false;
   {
@@ -174,7 +177,7 @@ void StorageThreads::finish_groups() {
   write_idle_.wait(lock, [this] { return groups_.empty() && large_done_.empty() && !is_writing_; });
 }
 
-// The batch.
+// Applies batch_ to the engine, unless writes are still held since startup.
 plugins::Status StorageThreads::write(plugins::Durability durability) {
   plugins::Status status = held_ != nullptr ? held_->let_go() : plugins::Status();
   return status.ok() ? engine_.apply(batch_, durability) : status;
@@ -202,7 +205,7 @@ void StorageThreads::note_refusal(const plugins::Status& status) {
   }
 }
 
-// Written and taken away again, as durably as the engine can.
+// Tests whether the engine has recovered by writing a key, synced if possible, and deleting it.
 void StorageThreads::probe() {
   if (!may_probe()) {
     probe_at_.reset();
@@ -233,7 +236,7 @@ void StorageThreads::probe() {
   publish(&news);
 }
 
-// One batch, as durable as the most demanding of its writes.
+// Writes the group as one batch, with the highest durability that any of its writes requests.
 void StorageThreads::apply(WriteGroup* group) {
   Durability durability = Durability::kMemory;
   for (size_t i = 0; i < group->size(); ++i) {
@@ -249,19 +252,21 @@ void StorageThreads::apply(WriteGroup* group) {
   StorageResult& result = results.front();
   result.ok = status.ok();
   if (!result.ok) {
-    note_refusal(status);  // told before the writes that failed
+    note_refusal(status);  // Report the storage error before the failed writes.
     for (size_t i = 0; i < group->size(); ++i) {
       const GroupedWrite& refused = (*group)[i];
       result.shown.push_back(refused.is_change ? ShownRecord() : look_up(refused.stored_key));
     }
   }
-  // Once the result is out, the group is the worker's.
+  // Take the ranges first, because the worker may reuse the group as soon as the result is
+  // published.
   std::vector<RangeAsked> ranges = std::move(group->ranges);
   publish(&results);
   ask_for_ranges(&ranges);
 }
 
-// On the large writer's thread. The writer tells of it, as it alone knows what trouble there is.
+// Runs on the large-record thread. The result goes through the main writer thread, which owns the
+// error state.
 void StorageThreads::write_large(const GroupedWrite& write) {
   plugins::Status status = held_ != nullptr ? held_->let_go() : plugins::Status();
   if (status.ok()) {
@@ -283,13 +288,13 @@ void StorageThreads::tell_large(const GroupedWrite& write, const plugins::Status
   result.large = &write;
   result.ok = status.ok();
   if (!result.ok) {
-    note_refusal(status);  // told before the write that failed
+    note_refusal(status);  // Report the storage error before the failed write.
     result.shown.push_back(look_up(write.stored_key));
   }
   publish(&results);
 }
 
-// The batch.
+// Builds batch_ from the group's writes.
 void StorageThreads::gather(const WriteGroup& group) {
   batch_.clear();
   for (size_t i = 0; i < group.size(); ++i) {
@@ -419,7 +424,8 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   return result;
 }
 
-// Its indexes are made here: they would hold the worker up for seconds.
+// Loads a huge collection and builds its indexes here, because that would block the worker for
+// seconds.
 void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
   std::vector<StorageResult> news(1);
   news.front().kind = StorageResult::Kind::kLongLoad;

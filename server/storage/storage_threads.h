@@ -22,50 +22,51 @@
 
 namespace kindred {
 
-/// One read that a worker asks of its storage threads.
+/// A point read or range read that a worker submits to its storage threads.
 struct StorageRead {
   StoreToken token = 0;
-  std::string stored_key;        // a load
-  uint64_t key_hash = 0;         // of its key
-  std::vector<RangeRead> range;  // or one of these
+  std::string stored_key;  // The engine key of a point read.
+  uint64_t key_hash = 0;  // The key's hash, used to verify the checksum.
+  std::vector<RangeRead> range;  // Holds one element for a range read, otherwise empty.
 };
 
-/// What a reader finds now that its write is refused.
+/// The record that the engine holds for a key after rejecting a write to it.
 struct ShownRecord {
-  bool known = false;  // the engine told
+  bool known = false;  // False if the engine could not be read.
   bool found = false;
   std::string record;
 };
 
-/// What came of a read, of a group of writes, or of a probe.
+/// The result of a read, a group of writes or a health probe.
 struct StorageResult {
   enum class Kind : uint8_t { kWrites, kLarge, kLoad, kLongLoad, kRange, kProbe };
   Kind kind = Kind::kWrites;
   bool ok = false;
-  plugins::Status status;  // of reads: why not ok. kProbe: what the engine makes of writes now
-  std::vector<ShownRecord> shown;       // of writes that failed: write by write
-  const GroupedWrite* large = nullptr;  // kLarge
-  bool found = false;                   // kLoad
+  plugins::Status status;  // The status of a read, or for kProbe the engine's current write status.
+  std::vector<ShownRecord> shown;  // After a failure, the current record for each rejected write.
+  const GroupedWrite* large = nullptr;  // The completed write, for kLarge.
+  bool found = false;  // True if a kLoad found its key.
   StoreToken token = 0;
-  std::string stored_key;                  // kLoad
-  std::string record;                      // as found
-  CheckedRecord checked;                   // in its place, where it is large and sound
-  std::shared_ptr<const Collection> huge;  // the same, where it is that
-  uint64_t elements = 0;  // of a huge record; kLongLoad tells that its load has begun
-  RangeContent content;   // kRange
+  std::string stored_key;  // The engine key, for kLoad and kLongLoad.
+  std::string record;  // The record that was read.
+  CheckedRecord checked;  // Replaces `record` if it is large and its checksum is valid.
+  std::shared_ptr<const Collection> huge;  // Replaces `record` if it is a huge collection.
+  /// The element count of a huge collection. kLongLoad announces the start of its load.
+  uint64_t elements = 0;
+  RangeContent content;  // The page of records, for kRange.
 };
 
-/// The threads that may wait for a device, for one worker: one writer, which applies groups of
-/// writes, each as one batch, one for large records, and a few readers. A range of a group is read
-/// after its writes. Once the engine has refused a batch it is probed, less and less often, until
-/// it takes one; that it refuses, and why, and that it is back, comes as a result of a probe. Made
-/// and stopped on the worker's thread.
+/// The threads that perform blocking engine calls for one worker: a writer that applies each group
+/// of writes as one batch, a writer for large records, and several readers. A group's range reads
+/// run after its writes.
+/// After a write error, the engine is probed with exponential backoff until it recovers. Both the
+/// error and the recovery are reported as kProbe results.
+/// Create and stop this object on the worker thread.
 class StorageThreads {
  public:
-  /// `engine` outlives this. `wake` is called from the threads when there are results. `probes`:
-  /// false where an engine that comes back may have forgotten what it was given. `held`: not null
-  /// where the run began on a disk that takes no writes; then the engine is probed at once, and
-  /// until it takes one.
+  /// `engine` must outlive this object. The threads call `wake` when results are ready. `probes`
+  /// must be false if a recovered engine may have lost acknowledged writes. `held` is non-null if
+  /// the node started with an unwritable disk, in which case probing starts immediately.
   StorageThreads(plugins::Engine& engine, unsigned readers, std::function<void()> wake, bool probes,
                  HeldWrites* held = nullptr);
   ~StorageThreads();
@@ -73,19 +74,22 @@ class StorageThreads {
   StorageThreads& operator=(const StorageThreads&) = delete;
 
   void set_partitions(const KeyPartitions& partitions);
-  /// Takes all of them; `loads` is empty afterwards.
+  /// Queues the reads and empties `loads`.
   void submit(std::vector<StorageRead>* loads);
-  /// Nobody changes the group until its result is there. Results come in the order of submitting.
+  /// Queues a group, which must not change until its result arrives. Groups complete in submission
+  /// order.
   void submit(WriteGroup* group);
-  /// Large records, each by itself. Nobody changes one until its result is there.
+  /// Queues large records to be written individually. Each must not change until its result
+  /// arrives.
   void submit(const std::vector<const GroupedWrite*>& large) { large_writer_.submit(large); }
-  /// Waits for all of these.
+  /// Waits until all submitted large records have been written.
   void finish_large() { large_writer_.finish(); }
-  /// The same for groups, and what is told of large records. Nothing is submitted meanwhile.
+  /// Waits until all groups are written and all write results are published. Must not run
+  /// concurrently with submit().
   void finish_groups();
-  /// Replaces `results` by what has finished, in the order of finishing.
+  /// Replaces `results` with the available results, in completion order.
   void take_results(std::vector<StorageResult>* results);
-  /// For good. Trouble is told as before, its end no more.
+  /// Permanently disables probing. Storage errors are still reported, but recovery is not.
   void stop_probing() { probes_.store(false, std::memory_order_relaxed); }
   /// Finishes all that was submitted and ends the threads.
   void stop();
@@ -104,7 +108,7 @@ class StorageThreads {
   ShownRecord look_up(std::string_view stored_key);
   void publish(std::vector<StorageResult>* results);
   void ask_for_ranges(std::vector<RangeAsked>* ranges);
-  /// Nothing where a range is to be read on later.
+  /// Performs a read. Returns nullopt if a range read paused and must be requeued.
   std::optional<StorageResult> read(StorageRead& asked);
   void read_huge(uint64_t elements, StorageResult* result);
   bool has_to_sweep() const;
@@ -131,7 +135,7 @@ class StorageThreads {
   KeyPartitions partitions_;
   bool stopping_reads_ = false;
   size_t busy_readers_ = 0;
-  std::chrono::steady_clock::time_point read_begun_;  // the last one
+  std::chrono::steady_clock::time_point read_begun_;  // The start time of the most recent read.
 
   std::mutex result_mutex_;
   std::vector<StorageResult> results_;
@@ -139,8 +143,10 @@ class StorageThreads {
   using Clock = std::chrono::steady_clock;
   std::atomic<bool> probes_;
   HeldWrites* const held_;
-  bool is_waited_for_;  // since the run began: nothing was given to the engine that it could forget
-  plugins::WriteBatch batch_;  // this and what follows: the writer's
+  /// True while the disk has been unwritable since startup. No writes can have been lost, so
+  /// probing is safe.
+  bool is_waited_for_;
+  plugins::WriteBatch batch_;  // Only the writer thread uses this batch and the probe state below.
   plugins::StatusCode trouble_ = plugins::StatusCode::kOk;
   std::optional<Clock::time_point> probe_at_;
   Clock::time_point recovered_at_;

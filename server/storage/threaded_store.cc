@@ -11,7 +11,7 @@ namespace kindred {
 
 namespace {
 
-// An empty record is a key never written, which decode_record() takes as such.
+// Decodes a record. An empty record decodes as a key that was never written.
 LoadStatus read_record(const KeyRef& key, std::string_view record, State* state) {
   return decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
@@ -48,7 +48,7 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
     return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
   }
   if (!loading_.empty() && loading_.contains(stored_key_)) [[unlikely]] {
-    return LoadStatus::kPending;  // the engine may have it by now, but who asked before goes first
+    return LoadStatus::kPending;  // Queue behind earlier loads of this key to preserve their order.
   }
   if (absent_.contains(key.hash, stored_key_)) {
     state->clear();
@@ -58,7 +58,7 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
     case plugins::TryGet::kFound:
       if (pinned_.view().size() >= kAsideBytesMin) [[unlikely]] {
         pinned_.reset();
-        break;  // a reader checks and copies it
+        break;  // Verify and copy the large record on a reader thread.
       }
       return read_record(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
@@ -71,7 +71,8 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   return LoadStatus::kPending;
 }
 
-/// A record whose checksum this node has made or checked. That of a large one is not checked again.
+/// Decodes a record that this node has already encoded or verified. Large records skip the
+/// checksum.
 LoadStatus ThreadedStore::read_own(const KeyRef& key, const Value& record, State* state) {
   if (record.size() < kLargeValueBytes || !record.is_owned()) [[likely]] {
     return read_record(key, record.bytes(), state);
@@ -94,7 +95,7 @@ LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& w
 void ThreadedStore::ask_engine(std::string stored_key) {
   Loading& loading = loading_.at(stored_key);
   if (const GroupedWrite* write = find_unstored(stored_key); write != nullptr) {
-    // The reader may be quicker than the writer, and its answer come later.
+    // Remember the pending write, because the read may run before it but be delivered after it.
     loading.overtaken = true;
     loading.record = write->encoded();
     loading.record.own();
@@ -164,7 +165,8 @@ StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unen
   unencoded.key.hash = key.hash;
   GroupedWrite write;
   write.unencoded = &unencoded;
-  write.holds_loads = key.hint_for == 0;  // whoever loads it may have to send its record
+  // Delay loads until the record is encoded, because a reader may need to send it to a peer.
+  write.holds_loads = key.hint_for == 0;
   return add_asked(key, &write, durability, token);
 }
 
@@ -298,7 +300,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
 }
 
 void ThreadedStore::tell_storage(const plugins::Status& status, StoreClient& client) {
-  absent_ = {};  // a write that was refused may show after all
+  absent_ = {};  // A write that reported failure may have been applied after all.
   client.storage_changed(trouble_of(status.code), status.text());
   if (status.code == plugins::StatusCode::kCorruption) {
     client.engine_damaged(status.text());
@@ -327,7 +329,7 @@ void ThreadedStore::finish_large(const StorageResult& result, StoreClient& clien
   finish_write(done.front().write, is_last, result.ok ? nullptr : &result.shown.front(), client);
 }
 
-// `refused`: what the engine shows in its place; null: it was written.
+// Completes a write. `refused` is null on success, and otherwise holds the engine's current record.
 void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
                                  const ShownRecord* refused, StoreClient& client) {
   if (refused != nullptr) {
@@ -344,7 +346,7 @@ void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
   }
 }
 
-// Where it is not the last of its key, a later write hides what became of it.
+// Reports a rejected write. If `is_last` is false, a later pending write determines what loads see.
 void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const ShownRecord& shown,
                               StoreClient& client) {
   const std::string_view shown_record = shown.found ? std::string_view(shown.record) : "";
@@ -373,7 +375,8 @@ void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const Sho
   }
 }
 
-// Each is answered with the state as it is then: the answer to the one before may have stored.
+// Completes the loads waiting on one key. The state is looked up again for each, because the
+// previous callback may have written the key.
 void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client) {
   if (result.elements != 0) {
     client.loads_huge(loading_.at(result.stored_key).hash, 0);
@@ -400,7 +403,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     const GroupedWrite* unstored = find_unstored(result.stored_key);
     if (unstored != nullptr && unstored->holds_loads) {
       if (is_placed) {
-        load(placed, token);  // the answer to the one before changed it
+        load(placed, token);  // The previous callback changed the key, so load it again.
       }
       continue;
     }
@@ -420,7 +423,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   }
 }
 
-/// What was read is not what there is: a change came since.
+/// Restarts the loads of a key that changed while it was being read.
 void ThreadedStore::load_again(const std::string& stored_key, StoreClient& client) {
   const auto node = loading_.extract(stored_key);
   KeyRef key;
@@ -444,8 +447,8 @@ void ThreadedStore::load_behind_changes(StoreClient& client) {
   }
 }
 
-/// Changes of a record that the engine refused. Writes of a key are gathered before they wait
-/// behind a large one of it.
+/// Cancels the incremental changes that depend on a rejected write. `gathered_` is searched first,
+/// because its writes to a key precede those in `large_`.
 void ThreadedStore::give_up_changes(std::string_view stored_key) {
   if (!gathered_->give_up_changes(stored_key)) {
     large_.give_up_changes(stored_key);
@@ -476,7 +479,7 @@ void ThreadedStore::stop() {
   for (const StorageResult& result : results_) {
     failed_writes_ += result.shown.size();
   }
-  pinned_.reset();  // may hold a block of the engine, which is closed next
+  pinned_.reset();  // Release any pinned cache block before the engine is closed.
 }
 
 }  // namespace kindred

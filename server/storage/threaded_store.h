@@ -16,13 +16,13 @@
 
 namespace kindred {
 
-/// For an engine that may block. What is stored stays in memory until the engine has it, and is
-/// what loads see; storage threads do the waiting. While the engine takes a group of writes, all
-/// that come gather in the next one: so the busier the node, the more share a sync and a wake.
+/// A StateStore for engines that may block, with all blocking calls on storage threads. Pending
+/// writes stay in memory and are visible to loads. Writes that arrive while one group is being
+/// written form the next group, so more of them share each sync as load increases.
 class ThreadedStore final : public StateStore {
  public:
-  /// `engine` outlives the store. `wake` is called from other threads when deliver() has work.
-  /// `probes`: see StorageThreads.
+  /// `engine` must outlive the store. Storage threads call `wake` when deliver() has work. See
+  /// StorageThreads for `probes` and `held`.
   ThreadedStore(plugins::Engine& engine, unsigned readers, std::function<void()> wake,
                 bool probes = true, HeldWrites* held = nullptr);
 
@@ -59,14 +59,16 @@ class ThreadedStore final : public StateStore {
     std::vector<StoreToken> tokens;
     std::string key;
     uint64_t hash = 0;
-    // A store since the load began: what the engine then said is old, even if the store has
-    // reached it by the time the load's answer comes.
+    // True if a write has superseded the engine read in progress. `record` then holds the newer
+    // record.
     bool overtaken = false;
     Value record;
-    bool is_changed = false;  // the same, by a change: the record is not known then
+    /// True if the read was superseded by a write whose full record is not available, so it must be
+    /// repeated.
+    bool is_changed = false;
   };
 
-  /// Null: nothing of the key is on its way to the engine.
+  /// Returns the key's latest pending write, or null if there is none.
   const GroupedWrite* find_unstored(std::string_view stored_key) const;
   LoadStatus read_own(const KeyRef& key, const Value& record, State* state);
   LoadStatus read_unstored(const KeyRef& key, const GroupedWrite& write, State* state);
@@ -101,12 +103,13 @@ class ThreadedStore final : public StateStore {
   KeyPartitions threads_partitions_;
   std::unique_ptr<WriteGroup> gathered_ = std::make_unique<WriteGroup>();
   std::unique_ptr<WriteGroup> leaving_ = std::make_unique<WriteGroup>();
-  bool is_leaving_ = false;  // the writer thread has leaving_
-  bool is_awaited_ = false;  // gathered_ must not be deferred
+  bool is_leaving_ = false;  // True while the writer thread is writing `leaving_`.
+  bool is_awaited_ = false;  // True if `gathered_` must not be deferred.
   LargeWrites large_;
-  std::unordered_map<std::string, Loading> loading_;  // by stored key
-  std::vector<StorageRead> loads_;                    // of this turn
-  std::vector<std::string> behind_changes_;           // stored keys: read once the engine has those
+  std::unordered_map<std::string, Loading> loading_;  // The loads in progress, by engine key.
+  std::vector<StorageRead> loads_;  // The reads to submit on the next flush().
+  /// Engine keys whose loads are waiting for a pending write to complete.
+  std::vector<std::string> behind_changes_;
   std::vector<StorageResult> results_;
   std::vector<RangeEntry> entries_;
   StorageThreads threads_;

@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kFirstBytes = 64 << 10;
 constexpr size_t kFirstBuckets = 64;
-constexpr size_t kRetainedWrites = 4096;  // whose places are kept for the next ones
+constexpr size_t kRetainedWrites = 4096;  // clear() frees the index of a group larger than this.
 
 uint32_t hash_of(std::string_view stored_key) {
   return static_cast<uint32_t>(seeded_hash64(stored_key));

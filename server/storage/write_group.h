@@ -14,68 +14,71 @@
 
 namespace kindred {
 
-/// A state whose record is made by the thread that writes it.
+/// A key's state that the writing thread will encode into a record.
 struct UnencodedRecord {
-  KeyRef key;  // its hash alone
+  KeyRef key;  // Only the hash is set.
   State state;
-  std::shared_ptr<const Collection> collection = nullptr;  // in its place
+  std::shared_ptr<const Collection> collection = nullptr;  // If set, this replaces `state`.
 };
 
-/// One write on its way to the engine.
+/// A pending write to the engine.
 struct GroupedWrite {
   std::string_view stored_key;
-  Value record;  // empty: the key is erased
+  Value record;  // An empty record deletes the key.
   Durability durability = Durability::kMemory;
-  bool is_quarantine = false;  // the record is put aside
-  bool is_change = false;      // `record` is what becomes of the one before (StateStore::amend())
-  bool holds_loads = false;    // of its key, until the engine has it: a change, or no record yet
-  bool is_void = false;        // a change of what the engine refused
+  bool is_quarantine = false;  // True if the existing record is corrupt and must be quarantined.
+  bool is_change = false;  // True if `record` is an incremental change; see StateStore::amend().
+  /// True if loads of the key must wait for this write, because its full record is not available.
+  bool holds_loads = false;
+  bool is_void = false;  // True if this change was cancelled because an earlier write failed.
   bool wants_answer = false;
   StoreToken token = 0;
-  const UnencodedRecord* unencoded = nullptr;  // in place of `record`; never in a group
+  /// If set, this replaces `record`. It is always null inside a WriteGroup.
+  const UnencodedRecord* unencoded = nullptr;
 
-  /// `record`, or a copy of the state's values where it is yet to be made.
+  /// Returns `record`, or encodes `unencoded` if it is set.
   Value encoded() const;
 };
 
-/// A range that is read behind a group's writes.
+/// A range read that runs after a group's writes.
 struct RangeAsked {
   StoreToken token = 0;
   RangeRead read;
 };
 
-/// What a worker wrote while its writer thread was busy: the engine gets it as one batch, and loads
-/// see it meanwhile. Filled and settled by the worker; between, both threads only read it. Its
-/// memory is used again, so a write costs two copies and no allocation.
+/// The writes of one group commit, indexed by key so that loads can see them while they are
+/// pending. Only the worker modifies the writes, and never while the writer thread is using them.
+/// Memory is reused, so adding a write normally does not allocate.
 class WriteGroup {
  public:
   WriteGroup();
   WriteGroup(const WriteGroup&) = delete;
   WriteGroup& operator=(const WriteGroup&) = delete;
 
-  /// Copies the key, and the record where it is borrowed.
+  /// Adds a write, copying its key and, unless it owns its bytes, its record.
   void add(const GroupedWrite& write);
-  /// The last write of the key that is not settled; null: none. Stays where it is until the next
-  /// add(), its bytes until clear().
+  /// Returns the key's latest unfinished write, or null. The pointer is valid until the next add(),
+  /// and the bytes until clear().
   const GroupedWrite* find(std::string_view stored_key) const;
 
   size_t size() const { return writes_.size(); }
   const GroupedWrite& operator[](size_t index) const { return writes_[index].write; }
   bool empty() const { return writes_.empty() && ranges.empty(); }
-  /// Makes void the changes of the key that come before a full record of it. True where there is
+  /// Cancels the key's incremental changes up to its next full record. Returns true if there is
   /// such a record.
   bool give_up_changes(std::string_view stored_key);
-  /// The first `count` writes are over: find() passes them by.
+  /// Marks the first `count` writes as finished, so that find() ignores them.
   void settle(size_t count) { settled_ = count; }
   void clear();
 
-  std::vector<RangeAsked> ranges;  // the writer takes them
+  /// Range reads that the writer thread takes and starts after the writes.
+  std::vector<RangeAsked> ranges;
 
  private:
   struct Entry {
     GroupedWrite write;
     uint32_t hash = 0;
-    uint32_t older = 0;  // the entry before in its bucket, from 1; 0: none
+    uint32_t older = 0;  // The 1-based index of the previous entry in the bucket, or 0.
   };
 
   std::string_view copy(std::string_view bytes);
@@ -84,7 +87,8 @@ class WriteGroup {
   std::unique_ptr<std::byte[]> first_bytes_;
   std::pmr::monotonic_buffer_resource memory_;
   std::vector<Entry> writes_;
-  std::vector<uint32_t> buckets_;  // a power of two; the newest entry of each, from 1; 0: none
+  /// The 1-based index of each hash bucket's newest entry, or 0. The size is a power of two.
+  std::vector<uint32_t> buckets_;
   size_t settled_ = 0;
   bool has_changes_ = false;
 };

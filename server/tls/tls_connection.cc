@@ -13,10 +13,11 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kHandshakeMsMax = 10'000;
-/// Of plain text taken at a time, so that what comes out fits what TCP holds back.
+/// The most plaintext accepted per send(), so that the ciphertext fits into TcpConnection's buffer.
 constexpr size_t kTakenBytesMax = TcpConnection::kHeldBytesMax / 2;
 
-/// Filled and emptied within one read: one for all connections of a loop.
+/// Returns the receive buffer for ciphertext. It is emptied after each read, so all connections of
+/// a thread share it.
 std::span<char> cipher_room() {
   static thread_local std::array<char, 16 * 1024> room;
   return room;
@@ -71,12 +72,12 @@ TlsConnection::~TlsConnection() {
   }
   if (established_ && handler_ != nullptr && tcp_ != nullptr) {
     ERR_clear_error();
-    SSL_shutdown(state_.get());  // says that this is the end, as far as the kernel takes it at once
+    SSL_shutdown(state_.get());  // Send close_notify on a best-effort basis.
     flush();
   }
 }
 
-// --- the owner's side ---
+// --- Connection interface ---
 
 void TlsConnection::start_reading() {
   if (reading_ || input_ended_) {
@@ -84,7 +85,7 @@ void TlsConnection::start_reading() {
   }
   reading_ = true;
   tcp_->start_reading();
-  // Not from within the owner's own call.
+  // Deliver buffered input from a timer, to avoid re-entering the caller.
   if (established_ && (tcp_input_ended_ || SSL_pending(state_.get()) > 0 ||
                        has_bytes(SSL_get_rbio(state_.get())))) {
     later_.start(0);
@@ -106,7 +107,7 @@ size_t TlsConnection::send(std::string_view bytes) {
   ERR_clear_error();
   const int written = SSL_write(state_.get(), taken.data(), static_cast<int>(taken.size()));
   flush();
-  // A broken connection takes everything; its end shows up as a read.
+  // A broken connection discards all bytes. The next read reports the failure.
   return written > 0 ? static_cast<size_t>(written) : bytes.size();
 }
 
@@ -118,7 +119,7 @@ size_t TlsConnection::undelivered_bytes() const {
   return BIO_ctrl_pending(SSL_get_wbio(state_.get())) + tcp_->undelivered_bytes();
 }
 
-// --- TCP's side ---
+// --- TcpHandler interface ---
 
 void TlsConnection::connected() {
   shake_hands();
@@ -144,7 +145,8 @@ void TlsConnection::drained() {
   }
 }
 
-/// Some close TCP's sending side without a word of TLS. What came before is whole all the same.
+/// Some clients shut down TCP without sending close_notify. The records received so far are still
+/// valid.
 bool TlsConnection::input_ended() {
   if (!established_) {
     return false;
@@ -181,7 +183,7 @@ void TlsConnection::shake_hands() {
   }
 }
 
-/// Hands the owner all that can be read, while it wants to read.
+/// Passes decrypted input to the handler until none is left or the handler stops reading.
 void TlsConnection::deliver() {
   bool destroyed = false;
   destroyed_ = &destroyed;
@@ -230,13 +232,14 @@ void TlsConnection::flush() {
   }
 }
 
-/// The other side says no more. It may still listen: in TLS, too, each closes its own side.
+/// Handles the end of the peer's input. TLS supports half-close, so the peer may still be reading.
 void TlsConnection::finish_input() {
   flush();
   input_ended_ = true;
   reading_ = false;
   tcp_->stop_reading();
-  if (!handler_->input_ended()) {  // else this may be gone
+  // If the handler returns true, it may have destroyed this object.
+  if (!handler_->input_ended()) {
     end("closed by the other side");
   }
 }
@@ -245,7 +248,7 @@ void TlsConnection::fail() {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
   const std::string text = std::string("TLS: ") + (reason != nullptr ? reason : "broken");
   ERR_clear_error();
-  flush();  // the alert
+  flush();  // Send the TLS alert.
   end(text);
 }
 

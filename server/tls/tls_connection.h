@@ -10,16 +10,15 @@
 
 namespace kindred {
 
-/// A TCP connection with TLS on it, for owners that need not know. Nothing passes, in either
-/// direction, before the handshake is done; a handshake that takes too long is the connection's
-/// end.
+/// A Connection that runs TLS over TCP. No application data is sent or received until the handshake
+/// completes. The connection is closed if the handshake times out.
 class TlsConnection final : public Connection, private TcpHandler {
  public:
-  /// As TcpConnection::adopt(), but that connected() tells when the handshake is done.
+  /// Works like TcpConnection::adopt(), and calls connected() when the handshake completes.
   static std::unique_ptr<Connection> adopt(Loop& loop, int socket, TcpHandler& handler,
                                            const TlsContext& context,
                                            uint32_t keepalive_s = TcpConnection::kKeepaliveS);
-  /// As TcpConnection::dial(); connected() comes after the handshake.
+  /// Works like TcpConnection::dial(), and calls connected() when the handshake completes.
   static std::unique_ptr<Connection> dial(Loop& loop, const std::string& local_host,
                                           const SocketAddress& remote, TcpHandler& handler,
                                           const TlsContext& context, std::string* error);
@@ -54,15 +53,18 @@ class TlsConnection final : public Connection, private TcpHandler {
   void end(std::string_view reason);
   void fail();
 
-  TcpHandler* handler_;  // null once it was told of the end
+  TcpHandler* handler_;  // Null after closed() has been called.
   std::unique_ptr<ssl_st, FreeState> state_;
   std::unique_ptr<TcpConnection> tcp_;
-  Timer later_;  // until the handshake is over its deadline; then, delivers what stopping left
+  /// Enforces the handshake timeout. After the handshake, it delivers buffered input when reading
+  /// resumes.
+  Timer later_;
   bool established_ = false;
   bool reading_ = true;
-  bool tcp_input_ended_ = false;  // what came before may not be delivered yet
-  bool input_ended_ = false;      // and the owner knows
-  bool* destroyed_ = nullptr;     // set by the destructor, where a callback of the owner may run it
+  bool tcp_input_ended_ = false;  // TCP input has ended, but buffered data may remain.
+  bool input_ended_ = false;  // The handler has been notified of the end of input.
+  /// Points to a flag that the destructor sets, to detect destruction inside a handler callback.
+  bool* destroyed_ = nullptr;
 };
 
 }  // namespace kindred

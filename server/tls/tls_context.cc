@@ -18,7 +18,7 @@ std::string tls_failure(const std::string& what) {
 int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   const auto& text = *static_cast<const std::string*>(password);
   const size_t given = std::min(text.size(), static_cast<size_t>(size));
-  std::copy_n(text.data(), given, buffer);  // OpenSSL goes by the length
+  std::copy_n(text.data(), given, buffer);  // OpenSSL needs no terminating NUL.
   return static_cast<int>(given);
 }
 
@@ -44,7 +44,7 @@ std::string load_all(SSL_CTX* context, const TlsFiles& files) {
   } else if (SSL_CTX_use_PrivateKey_file(context, files.key.c_str(), SSL_FILETYPE_PEM) != 1) {
     error = tls_failure("tls-key-file '" + files.key + "'");
   } else if (SSL_CTX_check_private_key(context) != 1) {
-    error = tls_failure("tls-key-file '" + files.key + "' does not fit tls-cert-file");
+    error = tls_failure("tls-key-file '" + files.key + "' does not match tls-cert-file");
   }
   SSL_CTX_set_default_passwd_cb_userdata(context, nullptr);
   const bool has_authorities = !files.authorities.empty() || !files.authorities_folder.empty();
@@ -69,7 +69,7 @@ std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::s
   SSL_CTX_set_min_proto_version(raw, TLS1_2_VERSION);
   SSL_CTX_set_options(raw, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
   SSL_CTX_set_mode(raw, SSL_MODE_RELEASE_BUFFERS);
-  // A resumed session would keep what a reload took away.
+  // Disable session resumption, which would let a peer bypass reloaded certificates.
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(raw, SSL_OP_NO_TICKET);
   SSL_CTX_set_num_tickets(raw, 0);

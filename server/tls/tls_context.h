@@ -9,33 +9,36 @@ struct ssl_st;
 
 namespace kindred {
 
-/// What to load, as the tls-... directives say it.
+/// The TLS files and options given by the tls-* directives.
 struct TlsFiles {
   enum class OtherSide : uint8_t {
     kNeedsNoCertificate,
-    kMayHaveCertificate,  // but not a wrong one
+    kMayHaveCertificate,  // A certificate is optional, but must be valid if presented.
     kNeedsCertificate,
   };
-  std::string certificate;  // PEM, with the chain
-  std::string key;          // PEM
+  std::string certificate;  // The path of the PEM certificate chain.
+  std::string key;  // The path of the PEM private key.
   std::string key_password;
-  std::string authorities;         // PEM; who may have signed the other side's certificate
-  std::string authorities_folder;  // the same, a file each, by hash
-  /// Of who dials in; who is dialled always needs one.
+  std::string authorities;  // The path of a PEM file with the trusted CA certificates.
+  std::string authorities_folder;  // A directory of trusted CA certificates, named by hash.
+  /// The policy for incoming connections. Outgoing connections always verify the server's
+  /// certificate.
   OtherSide other_side = OtherSide::kNeedsCertificate;
 };
 
-/// Certificate, key and authorities as loaded once; connections that began with them keep them. TLS
-/// 1.2 at least. Immutable: any thread.
+/// A loaded certificate, private key and set of trusted CAs, for TLS 1.2 or later. A connection
+/// keeps the context with which it started. This class is immutable and thread-safe.
 class TlsContext {
  public:
-  /// Null with `error` set, without secrets, where something is missing, wrong or doesn't match.
+  /// Loads the files. If one is missing, invalid or mismatched, returns null and sets `error`,
+  /// which never contains secrets.
   static std::shared_ptr<const TlsContext> load(const TlsFiles& files, std::string* error);
   ~TlsContext();
   TlsContext(const TlsContext&) = delete;
   TlsContext& operator=(const TlsContext&) = delete;
 
-  /// The state of a new connection, for SSL_free(); null without memory.
+  /// Creates the OpenSSL state for a connection, which the caller must free with SSL_free().
+  /// Returns null if memory is exhausted.
   ssl_st* new_state(bool dials) const;
 
  private:

@@ -1,4 +1,4 @@
-# Moves keys between Redis-speaking servers, as a command stream: a program of its own.
+# kindred-transfer, a standalone tool that copies keys between Redis-compatible servers.
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 kindred_library(kindred_transfer_parts
   SOURCES bookmark.cc connection.cc copying.cc key_stream.cc progress.cc rdb_import.cc sending.cc

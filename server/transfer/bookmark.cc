@@ -19,7 +19,7 @@ std::optional<Bookmark::Place> Bookmark::read() const {
 }
 
 bool Bookmark::write(const Place& place) const {
-  // A new one takes the old one's place in one step: half a number would be a wrong one.
+  // Replace the file atomically, because a truncated offset would still parse as a number.
   const std::string written = path_ + ".new";
   std::ofstream file(written);
   file << identity_ << ' ' << place.position << '\n';

@@ -8,19 +8,19 @@
 
 namespace kindred::transfer {
 
-/// How far a file has been imported, kept in a small file beside it.
+/// Records the progress of an import in FILE.imported, so that it can be resumed.
 class Bookmark {
  public:
   struct Place {
-    uint64_t position = 0;         // what stands before it was sent and answered
-    std::set<uint64_t> left_over;  // but for these keys, which failed
+    uint64_t position = 0;  // Keys before this file offset are done, except those below.
+    std::set<uint64_t> left_over;  // The offsets of keys that failed or are unacknowledged.
   };
 
-  /// `identity`: a word, so that another import is not taken for this one.
+  /// `identity` distinguishes this import from others. It must not contain whitespace.
   Bookmark(const std::string& file, std::string identity)
       : path_(file + ".imported"), identity_(std::move(identity)) {}
 
-  /// Nothing where none was kept, or that of another import.
+  /// Returns the saved progress, or nullopt if there is none for this import.
   [[nodiscard]] std::optional<Place> read() const;
   [[nodiscard]] bool write(const Place& place) const;
   void remove() const;

@@ -30,7 +30,7 @@ std::unique_ptr<Connection> Connection::open(const Endpoint& endpoint, std::stri
     words.emplace_back(endpoint.password);
     const Reply reply = connection->ask(words);
     if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
-      *error = place + " refuses the password: " +
+      *error = place + " rejected authentication: " +
                (reply == nullptr ? connection->error() : std::string(text_of(*reply)));
       return nullptr;
     }
@@ -49,7 +49,7 @@ void Connection::append(const std::vector<std::string_view>& words) {
     starts.push_back(word.data());
     sizes.push_back(word.size());
   }
-  // It fails where memory runs out, and says so at the next read.
+  // This fails only when out of memory, which the next read reports.
   static_cast<void>(redisAppendCommandArgv(context_, static_cast<int>(words.size()), starts.data(),
                                            sizes.data()));
 }

@@ -10,7 +10,7 @@
 
 namespace kindred::transfer {
 
-/// hiredis's reply, ours to free.
+/// The deleter for hiredis replies.
 struct FreeReply {
   void operator()(redisReply* reply) const { freeReplyObject(reply); }
 };
@@ -20,28 +20,28 @@ inline std::string_view text_of(const redisReply& reply) {
   return {reply.str, reply.len};
 }
 
-/// Where a server is, and who asks.
+/// A server's address and the credentials to use with it.
 struct Endpoint {
   std::string host;
   uint16_t port = 0;
-  std::string user;  // empty: the default one
+  std::string user;  // Empty for the default user.
   std::string password;
 };
 
-/// A connection that waits for its answers: commands are appended, then their replies read in
-/// order. One thread.
+/// A blocking, pipelined Redis connection. Append commands, then read their replies in order. Not
+/// thread-safe.
 class Connection {
  public:
-  /// Null with `error` set where it can't be made, or the password is refused.
+  /// Connects and authenticates. On failure, returns null and sets `error`.
   static std::unique_ptr<Connection> open(const Endpoint& endpoint, std::string* error);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
   void append(const std::vector<std::string_view>& words);
-  /// The reply to the oldest command without one; null with error() set where the connection broke.
+  /// Reads the next reply. If the connection has failed, returns null and error() gives the reason.
   Reply read();
-  /// Both.
+  /// Sends one command and waits for the next reply.
   Reply ask(const std::vector<std::string_view>& words);
   std::string error() const { return context_->errstr; }
 

@@ -17,14 +17,15 @@ struct FreeReader {
   void operator()(redisReader* reader) const { redisReaderFree(reader); }
 };
 
-/// Sends every whole command that the reader has by now. False where the bytes are no commands, or
-/// the connection broke.
+/// Sends each complete command in the reader's buffer. Returns false on invalid input or a
+/// connection failure.
 bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
-  // Asked at the end of its bytes, the reader would count as being within a command.
+  // Stop at the end of the buffer. Another call would make hiredis appear to be in the middle of a
+  // command.
   while (reader.pos < reader.len) {
     void* object = nullptr;
     if (redisReaderGetReply(&reader, &object) != REDIS_OK) {
-      progress.failed(std::string("the input is no command stream: ") + reader.errstr);
+      progress.failed(std::string("the input is not a RESP command stream: ") + reader.errstr);
       return false;
     }
     if (object == nullptr) {
@@ -37,7 +38,7 @@ bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
       words.emplace_back(text_of(*command->element[i]));
     }
     if (command->type != REDIS_REPLY_ARRAY || words.empty()) {
-      progress.failed("the input is no command stream");
+      progress.failed("the input is not a RESP command stream");
       return false;
     }
     if (!sending.send(std::move(words))) {
@@ -66,12 +67,12 @@ bool export_keys(Connection& source, const Selection& selection, std::FILE* out)
         const bool is_written = std::fwrite(bytes.data(), 1, bytes.size(), out) == bytes.size();
         bytes.clear();
         if (!is_written) {
-          progress.failed("the output takes no more");
+          progress.failed("could not write to the output");
         }
         return is_written;
       });
   if (!is_read) {
-    progress.failed("the source: " + source.error());
+    progress.failed("could not read from the source: " + source.error());
   }
   const bool is_flushed = std::fflush(out) == 0;
   progress.finish();
@@ -93,10 +94,10 @@ bool import_keys(std::FILE* in, Connection& target) {
               send_commands(*reader, sending, progress);
   }
   if (goes_on && (reader->pos < reader->len || reader->ridx >= 0)) {
-    progress.failed("the input ends within a command");
+    progress.failed("the input ends in the middle of a command");
   }
   if (!sending.finish() || !goes_on) {
-    progress.failed("the target: " + target.error());
+    progress.failed("could not send to the target: " + target.error());
   }
   progress.finish();
   return progress.failures() == 0;
@@ -113,9 +114,9 @@ bool copy_keys(Connection& source, const Selection& selection, Connection& targe
       [&] { return target_lives; });
   target_lives = target_lives && sending.finish();
   if (!target_lives) {
-    progress.failed("the target: " + target.error());
+    progress.failed("could not send to the target: " + target.error());
   } else if (!is_read) {
-    progress.failed("the source: " + source.error());
+    progress.failed("could not read from the source: " + source.error());
   }
   progress.finish();
   return progress.failures() == 0;

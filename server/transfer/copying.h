@@ -8,14 +8,14 @@
 
 namespace kindred::transfer {
 
-/// Writes the source's keys to `out` as commands that `redis-cli --pipe` and import_keys() take.
-/// True where all were read; why not, is told on the error output.
+/// Writes the selected keys to `out` as commands for `redis-cli --pipe` or import_keys(). Returns
+/// true if all keys were exported. Failures are printed to stderr.
 bool export_keys(Connection& source, const Selection& selection, std::FILE* out);
 
-/// Sends the commands that `in` holds to the target. True where all were carried out.
+/// Sends the RESP commands from `in` to the target. Returns true if all succeeded.
 bool import_keys(std::FILE* in, Connection& target);
 
-/// From server to server, both running.
+/// Copies the selected keys between two running servers. Returns true if all were copied.
 bool copy_keys(Connection& source, const Selection& selection, Connection& target);
 
 }  // namespace kindred::transfer

@@ -9,14 +9,14 @@ namespace kindred::transfer {
 namespace {
 
 constexpr std::string_view kKeysAPage = "1000";
-/// The source keeps the answers to so many in its memory.
+/// The number of pipelined DUMP commands. It is small because the source buffers their replies.
 constexpr size_t kKeysAtOnce = 32;
 
-/// What tells when a key ends. Before version 7.0 a Redis only knows how much time is left.
+/// The commands that query a key's expiry. Redis before 7.0 has only PTTL.
 constexpr std::string_view kTellsEnd = "PEXPIRETIME";
 constexpr std::string_view kTellsRest = "PTTL";
 
-/// Asks for some keys of a page at once. False where the connection broke.
+/// Dumps keys [first, end) of a SCAN page in one pipeline. Returns false if the connection fails.
 bool read_some(Connection& source, const redisReply& keys, size_t first, size_t end,
                std::string_view tells_time, Progress& progress,
                const std::function<void(Command)>& take) {
@@ -36,7 +36,7 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
     const bool is_gone = payload->type == REDIS_REPLY_NIL ||
                          (lifetime->type == REDIS_REPLY_INTEGER && lifetime->integer == kNoKey);
     if (is_gone) {
-      continue;  // deleted or expired meanwhile
+      continue;  // The key was deleted or expired after the SCAN.
     }
     if (payload->type != REDIS_REPLY_STRING || lifetime->type != REDIS_REPLY_INTEGER) {
       progress.failed(key, text_of(payload->type != REDIS_REPLY_STRING ? *payload : *lifetime));
@@ -81,7 +81,7 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
   return true;
 }
 
-/// Why not; empty where it is chosen.
+/// Selects `database` on the source. Returns an error message, or an empty string on success.
 std::string go_to(Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
     const Reply reply = source.ask({"SELECT", std::to_string(database)});
@@ -117,7 +117,8 @@ Holdings holdings_of(Connection& source, const Selection& selection) {
   for (uint64_t database = selection.database.value_or(0);
        database <= selection.database.value_or(kLastDatabase); ++database) {
     if (const std::string error = go_to(source, database, &chosen); !error.empty()) {
-      // ERR: there are no more, or it knows no SELECT. Any other refusal is told when it is read.
+      // ERR means that there are no more databases or SELECT is unsupported. Other errors are
+      // reported later, when the database is read.
       if (!error.starts_with("ERR")) {
         holdings.databases.push_back(database);
       }
@@ -125,13 +126,15 @@ Holdings holdings_of(Connection& source, const Selection& selection) {
     }
     const Reply size = source.ask({"DBSIZE"});
     const bool is_told = size != nullptr && size->type == REDIS_REPLY_INTEGER;
-    // Also where it says 0: a node that counts its keys anew tells too few.
+    // Scan the database even if DBSIZE is 0, because a node that is recounting its keys reports too
+    // few.
     holdings.databases.push_back(database);
     holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
   }
   go_to(source, 0, &chosen);
   if (selection.database) {
-    holdings.databases = {*selection.database};  // if it is not there, reading says so
+    // If it does not exist, read_keys() reports the error.
+    holdings.databases = {*selection.database};
   }
   return holdings;
 }

@@ -12,42 +12,42 @@
 
 namespace kindred::transfer {
 
-/// A command, its name first.
+/// A command name followed by its arguments.
 using Command = std::vector<std::string>;
 
-/// Which keys are moved, and where to.
+/// The keys to transfer and their destination database.
 struct Selection {
   std::string pattern = "*";
-  std::optional<uint64_t> database;     // nothing: all
-  std::optional<uint64_t> to_database;  // nothing: the one that each key is of
+  std::optional<uint64_t> database;  // The source database, or nullopt for all.
+  /// The target database, or nullopt to keep each key's database number.
+  std::optional<uint64_t> to_database;
 
-  /// What has to be sent before keys of that database.
+  /// Returns the SELECT command to send before the keys of source database `of`.
   Command select_for(uint64_t of) const {
     return {"SELECT", std::to_string(to_database.value_or(of))};
   }
 };
 
-/// What a running server holds of a selection's databases.
+/// The selected databases that exist on the source server.
 struct Holdings {
   std::vector<uint64_t> databases;
-  uint64_t keys = 0;  // as far as it says
+  uint64_t keys = 0;  // The total DBSIZE, used to estimate progress.
 };
 [[nodiscard]] Holdings holdings_of(Connection& source, const Selection& selection);
 
-/// The command that makes a key of what DUMP told, in place of what is there. `expire_at_ms`: unix;
-/// 0: never.
+/// Builds a RESTORE ... REPLACE command from a DUMP payload. `expire_at_ms` is in Unix
+/// milliseconds, or 0 for no expiry.
 [[nodiscard]] Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms);
 
-/// Reads the selected keys of a running server, with SCAN and DUMP, and hands the
-/// command that restores each to `take` at least once, behind a SELECT for its database; what is
-/// written meanwhile may be missed. `some_done` is called now and then, and may say stop with
-/// false. False where the connection broke or was stopped.
+/// Reads the selected keys with SCAN and DUMP, and passes SELECT and RESTORE commands to `take`. A
+/// key may appear more than once, and concurrent writes may be missed. `some_done` is called after
+/// each batch and returns false to stop. Returns false if the read failed or was stopped.
 [[nodiscard]] bool read_keys(Connection& source, const Selection& selection,
                              const Holdings& holdings, Progress& progress,
                              const std::function<void(Command)>& take,
                              const std::function<bool()>& some_done);
 
-/// The bytes that a client sends for a command.
+/// Appends the RESP encoding of `command` to `out`.
 void append_command(const Command& command, std::string* out);
 
 [[nodiscard]] uint64_t unix_ms();

@@ -1,4 +1,4 @@
-// kindred-transfer: moves keys in and out, by the commands that any client has.
+// kindred-transfer imports, exports and copies keys using ordinary Redis commands.
 #include <charconv>
 #include <csignal>
 #include <cstdio>
@@ -17,20 +17,22 @@ namespace kindred::transfer {
 namespace {
 
 constexpr char kUsage[] =
-    "Usage: kindred-transfer copy FROM:PORT TO:PORT     from one running server to another\n"
-    "       kindred-transfer import FILE HOST:PORT      an RDB file of Redis or Valkey\n"
-    "       kindred-transfer export HOST:PORT > FILE    keys, as a stream of commands\n"
-    "       kindred-transfer import HOST:PORT < FILE    the same back, or an RDB file;\n"
-    "                                                   redis-cli --pipe takes commands too\n"
-    "Options: --match PATTERN     only keys that match; all\n"
-    "         --database N        only the keys of this database; all\n"
-    "         --to-database N     into this database; each key into its own\n"
-    "         --auth FILE         a line 'password' or 'user password' for HOST, or FROM\n"
-    "         --to-auth FILE      the same for TO\n"
-    "For an RDB file: --prefix TEXT  before all names\n"
-    "                 --resume       goes on where the import of FILE was interrupted\n"
-    "                 --unchecked    moves what it can of a damaged file\n"
-    "Progress goes to the error output; the exit code is 0 where every key was moved.\n";
+    "Usage: kindred-transfer copy FROM:PORT TO:PORT    Copy keys between running servers.\n"
+    "       kindred-transfer import FILE HOST:PORT     Import a Redis or Valkey RDB file.\n"
+    "       kindred-transfer export HOST:PORT > FILE   Export keys as RESP commands, which\n"
+    "                                                  redis-cli --pipe also accepts.\n"
+    "       kindred-transfer import HOST:PORT < FILE   Import an export or an RDB file.\n"
+    "Options:\n"
+    "  --match PATTERN   Transfer only matching keys (default: all).\n"
+    "  --database N      Transfer only this database (default: all).\n"
+    "  --to-database N   Write to this database (default: the same as in the source).\n"
+    "  --auth FILE       Read 'password' or 'user password' for HOST or FROM from FILE.\n"
+    "  --to-auth FILE    Read the credentials for TO from FILE.\n"
+    "Options for RDB files:\n"
+    "  --prefix TEXT     Prepend TEXT to every key name.\n"
+    "  --resume          Continue an interrupted import of FILE.\n"
+    "  --unchecked       Import the readable keys of a corrupt file.\n"
+    "Progress is printed to stderr. The exit code is 0 if every key was transferred.\n";
 
 struct Arguments {
   std::string action;
@@ -62,7 +64,7 @@ bool read_password(const std::string& path, Endpoint* endpoint) {
   return true;
 }
 
-/// Of no text there is none.
+/// Parses an optional number. Empty text leaves `number` unset.
 bool read_number(const std::string& text, std::optional<uint64_t>* number) {
   if (text.empty()) {
     return true;
@@ -72,7 +74,7 @@ bool read_number(const std::string& text, std::optional<uint64_t>* number) {
   return error == std::errc() && parsed_to == end;
 }
 
-/// What is wrong with the arguments, or nothing.
+/// Parses the command line. Returns an error message, or an empty string on success.
 std::string read_arguments(const std::vector<std::string>& words, Arguments* arguments) {
   std::string auth;
   std::string to_auth;
@@ -94,7 +96,7 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
     const std::string& word = words[i];
     if (const auto value = values.find(word); value != values.end()) {
       if (++i == words.size()) {
-        return word + " takes a value";
+        return word + " requires a value";
       }
       *value->second = words[i];
     } else if (const auto flag = switches.find(word); flag != switches.end()) {
@@ -106,20 +108,20 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
     } else if (arguments->action == "import" && arguments->file.empty()) {
       arguments->file = word;
     } else {
-      return "'" + word + "' is no HOST:PORT";
+      return "'" + word + "' is not a valid HOST:PORT";
     }
   }
   const bool is_known =
       arguments->action == "export" || arguments->action == "import" || arguments->action == "copy";
   const size_t wanted = arguments->action == "copy" ? 2 : 1;
   if (!is_known || arguments->endpoints.size() != wanted) {
-    return is_known ? "wrong number of servers" : "what is to be done?";
+    return is_known ? "wrong number of servers" : "expected copy, import or export";
   }
   if (!read_number(database, &arguments->import.keys.database)) {
-    return "'" + database + "' is no database's number";
+    return "'" + database + "' is not a valid database number";
   }
   if (!read_number(to_database, &arguments->import.keys.to_database)) {
-    return "'" + to_database + "' is no database's number";
+    return "'" + to_database + "' is not a valid database number";
   }
   if (!auth.empty() && !read_password(auth, &arguments->endpoints.front())) {
     return "can't read '" + auth + "'";
@@ -134,7 +136,8 @@ struct CloseFile {
   void operator()(std::FILE* file) const { std::fclose(file); }
 };
 
-/// An RDB file begins with a name, a stream of commands with '*'.
+/// Detects the input format. An RDB file starts with "REDIS" or "VALKEY", and a command stream with
+/// '*'.
 bool import(const Arguments& arguments, Connection& target) {
   std::unique_ptr<std::FILE, CloseFile> opened;
   if (!arguments.file.empty()) {
@@ -154,8 +157,9 @@ bool import(const Arguments& arguments, Connection& target) {
   if (keys.database || keys.to_database || keys.pattern != "*" ||
       !arguments.import.prefix.empty()) {
     std::fputs(
-        "kindred-transfer: commands are imported as they are; give --match, --database and "
-        "--to-database to the export, and --prefix only with an RDB file\n",
+        "kindred-transfer: a command stream cannot be filtered on import; pass --match,"
+         " --database and --to-database to export instead. --prefix requires an RDB "
+         "file\n",
         stderr);
     return false;
   }
@@ -175,7 +179,7 @@ int run(const std::vector<std::string>& words) {
   Arguments arguments;
   std::string error = read_arguments(words, &arguments);
   if (!error.empty()) {
-    return fail(error + "; --help tells more");
+    return fail(error + "; see --help");
   }
   std::vector<std::unique_ptr<Connection>> connections;
   for (const Endpoint& endpoint : arguments.endpoints) {
@@ -196,6 +200,6 @@ int run(const std::vector<std::string>& words) {
 }  // namespace kindred::transfer
 
 int main(int argc, char** argv) {
-  std::signal(SIGPIPE, SIG_IGN);  // writes to a server that has gone tell of it
+  std::signal(SIGPIPE, SIG_IGN);  // Report a closed connection as a write error.
   return kindred::transfer::run(std::vector<std::string>(argv + 1, argv + argc));
 }

@@ -8,7 +8,7 @@ namespace kindred::transfer {
 
 namespace {
 
-/// So many failures are told with their reason.
+/// The maximum number of failures that are listed individually.
 constexpr size_t kReasonsMax = 1000;
 constexpr size_t kNameBytesMax = 200;
 

@@ -8,18 +8,17 @@
 
 namespace kindred::transfer {
 
-/// What was moved so far; says so on the error output once a second, and in the end which keys were
-/// not.
+/// Prints transfer progress to stderr once per second, and lists the failed keys at the end.
 class Progress {
  public:
-  /// `expected`: keys, 0 where nobody knows.
+  /// `expected` is the estimated number of keys, or 0 if unknown.
   explicit Progress(uint64_t expected) : expected_(expected) {}
 
   void moved(uint64_t bytes);
   void failed(std::string_view key, std::string_view why);
-  /// Of no single key.
+  /// Records a failure that does not concern a particular key.
   void failed(std::string_view why) { failed({}, why); }
-  /// The last lines.
+  /// Prints the final totals and the failures.
   void finish();
 
   uint64_t failures() const { return failures_; }
@@ -34,12 +33,13 @@ class Progress {
   uint64_t keys_ = 0;
   uint64_t bytes_ = 0;
   uint64_t failures_ = 0;
-  std::vector<std::string> reasons_;  // of the first failures
+  std::vector<std::string> reasons_;  // The messages of the first kReasonsMax failures.
 };
 
-/// A key's name for a terminal: bytes that are no letters, and quotes, as \x01.
+/// Formats a key for display. Long names are truncated, and unprintable bytes and backslashes are
+/// hex-escaped.
 [[nodiscard]] std::string shown_name(std::string_view name);
-/// "2h05m", "3m20s" or "12s".
+/// Formats a duration as, for example, "2h05m", "3m20s" or "12s".
 [[nodiscard]] std::string shown_time(uint64_t seconds);
 
 }  // namespace kindred::transfer

@@ -20,7 +20,7 @@ namespace {
 using Next = rdb::FileReader::Next;
 using Clock = std::chrono::steady_clock;
 
-/// Longer ones no server takes (proto-max-bulk-len).
+/// The largest value to import, which is the default proto-max-bulk-len.
 constexpr uint64_t kPayloadBytesMax = 512ULL << 20;
 
 rdb::FileReader reader_of(std::FILE* file, uint64_t payload_bytes_max) {
@@ -28,7 +28,7 @@ rdb::FileReader reader_of(std::FILE* file, uint64_t payload_bytes_max) {
                          payload_bytes_max);
 }
 
-/// Since that time, which is then moved to now.
+/// Returns true, and resets `*since` to now, if a second has passed since then.
 bool is_over_a_second(Clock::time_point* since) {
   const Clock::time_point now = Clock::now();
   if (now < *since + std::chrono::seconds(1)) {
@@ -44,7 +44,7 @@ std::string flaw_of(const rdb::FileReader& reader, std::FILE* file) {
              : reader.flaw();
 }
 
-/// What there is in a file, from a first look that sends nothing.
+/// The result of the validation pass that precedes an import.
 struct Survey {
   uint64_t keys = 0;
   std::string flaw;
@@ -54,7 +54,7 @@ class Import {
  public:
   Import(std::FILE* file, const ImportOptions& options) : file_(file), options_(options) {}
 
-  /// Goes through the file from its beginning to its end. Counts the keys that are to be moved.
+  /// Validates the entire file and counts the keys to import.
   Survey survey(const Bookmark::Place& from) {
     rdb::FileReader reader = reader_of(file_, 0);
     Survey survey;
@@ -73,7 +73,7 @@ class Import {
     return survey;
   }
 
-  /// `bookmark` may be null.
+  /// Imports the keys that remain after `from`, saving progress to `bookmark` unless it is null.
   void run(const Bookmark::Place& from, const Bookmark* bookmark, Connection& target,
            Progress& progress) {
     rdb::FileReader reader = reader_of(file_, kPayloadBytesMax);
@@ -95,7 +95,7 @@ class Import {
     is_interrupted_ = !is_connected;
     if (!is_connected) {
       can_keep_ = bookmark != nullptr && bookmark->write(sending.place()) && can_keep_;
-      progress.failed("the target: " + target.error());
+      progress.failed("could not send to the target: " + target.error());
     } else if (next == Next::kDamaged) {
       progress.failed(flaw_of(reader, file_));
     }
@@ -108,12 +108,12 @@ class Import {
   void tell_what_was_left_out() const {
     const auto tell = [](uint64_t count, const std::string& what) {
       if (count > 0) {
-        std::fprintf(stderr, "left out: %llu %s\n", static_cast<unsigned long long>(count),
+        std::fprintf(stderr, "skipped: %llu %s\n", static_cast<unsigned long long>(count),
                      what.c_str());
       }
     };
     tell(expired_, "keys that have expired");
-    tell(functions_, "libraries of functions; FUNCTION DUMP and FUNCTION RESTORE move them");
+    tell(functions_, "function libraries; copy them with FUNCTION DUMP and FUNCTION RESTORE");
   }
 
  private:
@@ -125,15 +125,15 @@ class Import {
            glob_match(options_.keys.pattern, key.name);
   }
 
-  /// False where the connection broke.
+  /// Sends one key unless it is expired or too large. Returns false if the connection fails.
   bool take(rdb::FileKey* key, Sending& sending, Progress& progress) {
     if (key->expire_at_ms != 0 && key->expire_at_ms <= unix_ms()) {
       ++expired_;
       return true;
     }
     if (key->payload.empty()) {
-      progress.failed(key->name, "its value takes " + std::to_string(key->payload_bytes) +
-                                     " bytes, more than a command can have");
+      progress.failed(key->name, "the value is " + std::to_string(key->payload_bytes) +
+                                     " bytes, which exceeds the 512 MiB limit");
       return true;
     }
     return sending.send(options_.keys.select_for(key->database)) &&
@@ -150,7 +150,7 @@ class Import {
   bool can_keep_ = true;
 };
 
-/// What all nodes of a cluster tell, or a single Redis.
+/// Identifies the target by its Kindred cluster_id or its Redis run_id.
 std::string cluster_of(Connection& target) {
   const Reply reply = target.ask({"INFO"});
   const std::string_view info = reply != nullptr ? text_of(*reply) : std::string_view();
@@ -163,8 +163,8 @@ std::string cluster_of(Connection& target) {
   return {};
 }
 
-/// Of the file, by its beginning, which tells when it was written, its length and the checksum at
-/// its end; of what is moved out of it, and where to.
+/// Computes a fingerprint of the import from the file's header, size and checksum, the options and
+/// the target.
 std::string identity_of(std::FILE* file, const ImportOptions& options, Connection& target) {
   constexpr size_t kBeginning = 512;
   std::string beginning(kBeginning, '\0');
@@ -194,11 +194,11 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
     const auto kept = options.goes_on ? bookmark->read() : std::nullopt;
     from = kept.value_or(from);
     if (options.goes_on && !kept) {
-      std::fprintf(stderr, "nothing tells how far this import came: it begins anew\n");
+      std::fprintf(stderr, "no saved progress was found; importing from the beginning\n");
     }
     survey = import.survey(from);
     if (!survey.flaw.empty() && !options.is_unchecked) {
-      std::fprintf(stderr, "%s: %s\nnothing was moved; --unchecked moves what can be read\n",
+      std::fprintf(stderr, "%s: %s\nnothing was imported; use --unchecked to import the readable keys\n",
                    path.c_str(), survey.flaw.c_str());
       return false;
     }
@@ -210,9 +210,9 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
   if (bookmark && !import.is_interrupted()) {
     bookmark->remove();
   } else if (bookmark) {
-    std::fprintf(stderr, import.can_keep() ? "--resume goes on where it was interrupted\n"
-                                           : "can't write beside the file how far it came: it "
-                                             "begins anew next time\n");
+    std::fprintf(stderr, import.can_keep() ? "run again with --resume to continue\n"
+                                           : "could not save progress next to the input file; the next import will start "
+         "from the beginning\n");
   }
   return progress.failures() == 0;
 }

@@ -11,14 +11,14 @@ namespace kindred::transfer {
 
 struct ImportOptions {
   Selection keys;
-  std::string prefix;         // before all names
-  bool goes_on = false;       // where it was interrupted
-  bool is_unchecked = false;  // moves what it can of a damaged file
+  std::string prefix;  // Prepended to every key name.
+  bool goes_on = false;  // Resume an interrupted import.
+  bool is_unchecked = false;  // Import the readable part of a corrupt file.
 };
 
-/// Sends the keys of an RDB file to the target. `path` is empty where it comes through a pipe: then
-/// it can't be gone through first, and an interrupted import begins anew. True where all were
-/// moved; what was not is told on the error output.
+/// Imports an RDB file into the target. `path` is empty for standard input, which cannot be
+/// validated in advance or resumed. Returns true if all keys were imported. Failures are printed to
+/// stderr.
 bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& options,
                 Connection& target);
 

@@ -15,19 +15,19 @@ constexpr size_t kCommandsMax = 1000;
 constexpr size_t kBytesMax = 32 << 20;
 constexpr size_t kGatheredMax = 500;
 
-/// Twelve times take about a minute.
+/// The maximum number of attempts. With backoff they take about a minute.
 constexpr int kTimesMax = 12;
 constexpr std::chrono::milliseconds kFirstPause(100);
 constexpr std::chrono::milliseconds kLongestPause(10'000);
 
-/// Errors of a cluster that is busy, or where nodes come and go.
+/// Returns true for transient errors, caused by overload or unavailable nodes.
 bool will_pass(std::string_view error) {
   constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
   return std::any_of(std::begin(kErrors), std::end(kErrors),
                      [error](std::string_view known) { return error.starts_with(known); });
 }
 
-/// A longer word ends the connection.
+/// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
 uint64_t longest_word(Connection& target) {
   constexpr uint64_t kUsual = 512ULL << 20;
   const Reply reply = target.ask({"CONFIG", "GET", "proto-max-bulk-len"});
@@ -36,7 +36,7 @@ uint64_t longest_word(Connection& target) {
   return told != 0 ? told : kUsual;
 }
 
-/// RESTORE of a payload whose type is a string's.
+/// Returns true if the payload of a RESTORE command is a string.
 bool makes_string(const std::vector<std::string>& words) {
   constexpr size_t kPayloadAt = 3;
   return words.size() > kPayloadAt && words[kPayloadAt].starts_with('\0');
@@ -57,7 +57,7 @@ void Sending::fail(const Command& command, std::string_view why) {
   progress_.failed(command.words.size() > 1 ? command.words[1] : "", why);
 }
 
-/// Nothing may pass it, also not what is sent again.
+/// Switches databases once all earlier commands, including retries, have finished.
 bool Sending::select(const std::string& database) {
   if (std::exchange(database_, database) == database) {
     return true;
@@ -83,7 +83,7 @@ bool Sending::send(std::vector<std::string> words, uint64_t position) {
                   [this](const std::string& word) { return word.size() > word_bytes_max_; });
   if (is_too_long || !database_error_.empty()) {
     fail(command,
-         is_too_long ? "longer than the target takes (proto-max-bulk-len)" : database_error_);
+         is_too_long ? "exceeds the target's proto-max-bulk-len" : database_error_);
     return true;
   }
   std::deque<Command>& kind = gathered_[makes_string(command.words) ? 0 : 1];
@@ -95,7 +95,7 @@ bool Sending::send(std::vector<std::string> words, uint64_t position) {
   return !is_enough || (send_gathered() && (!is_busy || finish()));
 }
 
-/// What is not sent as the connection breaks stays gathered, for place().
+/// If the connection fails, unsent commands stay queued so that place() includes them.
 bool Sending::send_gathered() {
   for (std::deque<Command>& kind : gathered_) {
     while (!kind.empty()) {
@@ -110,7 +110,7 @@ bool Sending::send_gathered() {
   return true;
 }
 
-/// False where the connection broke.
+/// Reads replies if too many commands are in flight. Returns false if the connection fails.
 bool Sending::make_room() {
   const bool is_full = under_way_.size() >= kCommandsMax || bytes_ >= kBytesMax;
   return !is_full || drain(kCommandsMax / 2, kBytesMax / 2);

@@ -15,27 +15,26 @@
 
 namespace kindred::transfer {
 
-/// Commands on their way to the target, many at a time, but no more than some megabytes. What comes
-/// of them goes to the progress, under the name of the key, which is the second word.
-///
-/// A node lets a connection's writes of strings and of collections take turns where their keys
-/// might be the same, so of either kind many go together.
+/// Pipelines commands to the target, with limits on the commands and bytes in flight. Results are
+/// reported to Progress under each command's key.
+/// Strings and collections are batched separately, because alternating between them can stall a
+/// node's pipeline.
 class Sending {
  public:
-  /// Whether commands may overtake each other, and be sent again where a node was overloaded or too
-  /// few were in reach.
+  /// Whether commands may be reordered, and retried after transient errors such as TRYAGAIN or
+  /// NOQUORUM.
   enum class Repeats : uint8_t { kNo, kYes };
 
-  /// `place`: where commands come from that are sent here, if an import goes on.
+  /// `place` is the saved progress if an import is being resumed.
   Sending(Connection& target, Progress& progress, Repeats repeats, Bookmark::Place place = {});
 
-  /// Behind a SELECT that the target refuses, commands fail and are not sent.
-  /// False where the connection broke. `position`: where the command comes from.
+  /// Queues a command that came from file offset `position`. After a rejected SELECT, commands fail
+  /// without being sent. Returns false if the connection fails.
   [[nodiscard]] bool send(std::vector<std::string> words, uint64_t position = 0);
-  /// Waits for all that is under way.
+  /// Sends all queued commands and waits for their replies, including retries.
   [[nodiscard]] bool finish();
 
-  /// How far it came, and what failed on the way.
+  /// Returns the progress to save for resuming, including failed and unacknowledged commands.
   Bookmark::Place place() const;
 
  private:
@@ -57,15 +56,16 @@ class Sending {
   Connection& target_;
   Progress& progress_;
   Repeats repeats_;
-  std::array<std::deque<Command>, 2> gathered_;  // strings and others, until they are enough
+  /// The unsent commands for strings (index 0) and other types (index 1).
+  std::array<std::deque<Command>, 2> gathered_;
   size_t gathered_bytes_ = 0;
   std::deque<Command> under_way_;
   std::deque<Command> again_;
-  size_t bytes_ = 0;        // under way
-  size_t again_bytes_ = 0;  // of those that wait to be sent again
+  size_t bytes_ = 0;  // The size of the commands in flight.
+  size_t again_bytes_ = 0;  // The size of the commands awaiting a retry.
   uint64_t word_bytes_max_ = 0;
   std::string database_ = "0";
-  std::string database_error_;  // why the target did not take it
+  std::string database_error_;  // The error from the last SELECT, or empty.
   uint64_t next_position_;
   std::set<uint64_t> left_over_;
 };

@@ -1,1 +1,1 @@
-"""Strangers on the client port and on the peer port, and what they may not do to a cluster."""
+"""Attacks on the client and peer ports from unauthenticated connections."""

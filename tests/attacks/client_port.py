@@ -1,4 +1,4 @@
-"""What clients that have logged in notice of strangers on the same port."""
+"""Measures how unauthenticated connections affect authenticated clients."""
 
 import pathlib
 import statistics
@@ -15,7 +15,8 @@ from harness.wait import wait_for_time, wait_until
 STRANGERS = pathlib.Path(__file__).resolve().parent / "strangers.py"
 PASSWORD = "a long password of the clients"
 CLIENTS = 4
-REQUESTS_A_SECOND = 100  # of each client, so that the load is the same with and without strangers
+# Each client has a fixed rate, so the load is the same with and without attackers.
+REQUESTS_A_SECOND = 100
 SECONDS_TO_GATHER = 5
 BYTES_A_STRANGER = 64 << 10
 SLACK_BYTES = 16 << 20
@@ -58,7 +59,9 @@ def connected(client):
 
 
 class Findings:
-    """p99_ms: of clients in each round, as (without strangers, with them); slowest_ms of all."""
+    """`p99_ms` holds each round's latency as (without attackers, with attackers). `slowest_ms` is
+    the overall maximum.
+    """
 
     def __init__(self):
         self.p99_ms = []
@@ -75,7 +78,7 @@ def one_round(node, connections, seconds, findings):
     client = redis.Redis(port=node.port, password=PASSWORD)
     before = resident_bytes(node.pid)
     calm = latencies_ms(node.port, seconds)
-    # The crowd comes together first: the clients' time is that of a whole crowd.
+    # All attackers connect before the measurement starts.
     crowd = subprocess.Popen([sys.executable, STRANGERS, str(node.port), str(connections),
                               str(seconds + SECONDS_TO_GATHER)], text=True, stdout=subprocess.PIPE)
     try:
@@ -91,7 +94,7 @@ def one_round(node, connections, seconds, findings):
 
 
 def attack(connections, seconds, rounds):
-    """Lets so many strangers at one node for so long, in each round after a rest as long."""
+    """Attacks one node in rounds. A quiet period of equal length precedes each round."""
     findings = Findings()
     cluster = Cluster(1, {"storage-engine": "memory", "requirepass": PASSWORD})
     try:

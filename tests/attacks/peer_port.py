@@ -1,8 +1,9 @@
-"""Strangers on the peer port, and somebody in the middle of members' links, who tampers with them.
+"""Attacks the peer port from outside and as a man in the middle.
 
-One member announces the port of a relay in place of its own, so that every link to it goes through
-the relay: past the proofs at its start, a link is attacked from within. Strangers send every member random
-bytes, what they heard, and what the relay has recorded of members."""
+One member announces a relay's port instead of its own, so the relay can tamper with authenticated
+links. Outside attackers send every member random bytes, echoed data and traffic that the relay
+recorded.
+"""
 
 import asyncio
 import random
@@ -18,7 +19,8 @@ MEMBERS = 3
 HEADER_BYTES = 48
 LENGTH_AT = 20
 TAG_BYTES = 16
-HANDSHAKE_FRAMES = 1  # of those who dial: the answer to the challenge, without a tag
+# The connecting node sends one frame without an authentication tag: its challenge response.
+HANDSHAKE_FRAMES = 1
 RECORDED_BYTES_MAX = 1 << 16
 GROWTH_BYTES_MAX = 16 << 20
 SECONDS_BETWEEN_TAMPERINGS = 0.5
@@ -27,7 +29,7 @@ TAMPERINGS = ("twice", "bit", "left out", "swapped", "of another link", "forged"
 
 
 class Relay:
-    """Passes links on to a member and tampers with what its peers send, when it is told to."""
+    """Forwards connections to a member and tampers with incoming frames on request."""
 
     def __init__(self, port, target):
         self._port = port
@@ -39,7 +41,7 @@ class Relay:
         self._spoilt = set()  # links to the member that got a tampered frame, one each
         self.recorded = b""  # what a member sent at the start of a link
         self.tampered = 0
-        self.links_ended = 0  # after a tampered frame
+        self.links_ended = 0  # The number of links closed after a tampered frame.
         started = threading.Event()
         self._thread = threading.Thread(target=self._run, args=(started,))
         self._thread.start()
@@ -62,7 +64,7 @@ class Relay:
         self._thread.join()
 
     def tamper(self, how):
-        """The next frame of any link is treated so."""
+        """Applies the given tampering to the next frame of any link."""
         self._next = how
 
     async def _pass_on(self, reader, writer):
@@ -168,7 +170,7 @@ def rejected(node):
 
 
 def ring(node):
-    """What would change if a frame of an attacker were believed."""
+    """Returns the cluster state that an accepted forged frame would change."""
     lines = redis_cli(node.port, "RING", "STATUS").splitlines()
     return lines[:8] + redis_cli(node.port, "RING", "OWNERS").splitlines()
 
@@ -179,7 +181,7 @@ class Findings:
 
 
 def tamper_until_over(cluster, relay, seconds):
-    """Attacks from within and from without at the same time; how many outsiders there were."""
+    """Runs relay and outside attacks together. Returns the number of outside attackers."""
     found = []
     ports = [node.peer_port for node in cluster.nodes]
     strangers = threading.Thread(target=lambda: found.append(asyncio.run(
@@ -194,7 +196,7 @@ def tamper_until_over(cluster, relay, seconds):
 
 
 def attack(seconds):
-    """Attacks a cluster of four for so long, and sees that it is what it was."""
+    """Attacks a four-node cluster and checks that its state is unchanged."""
     findings = Findings()
     with Cluster(MEMBERS, {"storage-engine": "memory", "cluster-secret": SECRET}) as cluster:
         relay_port = free_port()
@@ -207,7 +209,8 @@ def attack(seconds):
             wait_until(lambda: "" == redis_cli(cluster.ports[0], "RING", "TRANSFERS"), SETTLE_S,
                        "nothing moves")
             before = ring(cluster.nodes[0])
-            tamper_until_over(cluster, relay, 2)  # what the first attack makes it allocate for good
+            # Warm up, because the first attack causes one-time allocations.
+            tamper_until_over(cluster, relay, 2)
             resident = [resident_bytes(node.pid) for node in cluster.nodes]
             findings.outsiders = tamper_until_over(cluster, relay, seconds)
             relay.tamper(None)

@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Attacks on a cluster's ports: tests/attacks/run.py [--connections 2000] [--seconds 60]
+"""Attacks a cluster's ports: tests/attacks/run.py [--connections 2000] [--seconds 60]
 
-First strangers on the client port, against clients that have logged in; then random, replayed and forged
-frames on the peer port. Exit code 0: the clients' p99 stayed within twice what it was, the ring and
-the data what they were, and memory within bounds. Wants a machine that does little else."""
+Unauthenticated connections flood the client port. The peer port then receives random, replayed and
+forged frames. The exit code is 0 if p99 latency at most doubled, the ring and data are unchanged,
+and memory stayed bounded. Run this on an idle machine.
+"""
 
 import argparse
 import pathlib
@@ -39,7 +40,7 @@ def attack_peer_port(seconds):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--connections", type=int, default=2000)
-    parser.add_argument("--seconds", type=int, default=60, help="for each of the two ports")
+    parser.add_argument("--seconds", type=int, default=60, help="duration of the attack on each port")
     options = parser.parse_args()
     held = attack_client_port(options.connections, options.seconds)
     held = attack_peer_port(options.seconds) and held

@@ -1,8 +1,8 @@
-"""Connections that never log in: strangers.py PORT CONNECTIONS SECONDS
+"""Opens connections that never authenticate: strangers.py PORT CONNECTIONS SECONDS
 
-Some send hostile bytes, some a request byte by byte, some declare huge lengths and keep them
-waiting, some ask much and read nothing. Who is cut off comes again. Prints how many connections were
-made and how many of them the server ended."""
+They send malformed data, send byte by byte, leave large requests unfinished or never read replies.
+Closed connections are reopened. Prints how many were opened and how many the server closed.
+"""
 
 import asyncio
 import pathlib
@@ -14,9 +14,10 @@ CORPUS = pathlib.Path(__file__).resolve().parents[1] / "fuzz" / "resp" / "corpus
 HOSTILE = [b"\x00" * 4000, b"*2147483647\r\n", b"*10\r\n$536870912\r\n", b"$-5\r\n", b"*100\r\n",
            b"POST / HTTP/1.1\r\nHost: a\r\n\r\n", b"'unbalanced\r\n", b"a" * 70000,
            b"*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$3\r\nbad\r\n", b"*1\r\n$9999999999999999999\r\n"]
-WAITING = b"*10\r\n" + b"$16384\r\n" + b"x" * 16000  # as much as a stranger may declare
+# The largest request lengths allowed before authentication.
+WAITING = b"*10\r\n" + b"$16384\r\n" + b"x" * 16000
 SLOW = b"*2\r\n$4\r\nAUTH\r\n$10\r\n" + b"y" * 10 + b"\r\n"
-UNREAD = b"GET k\r\n" * 700  # whose answers are a third of what a stranger may leave unread
+UNREAD = b"GET k\r\n" * 700  # The replies fill a third of an unauthenticated client's output limit.
 SECONDS_BETWEEN_ACTS = 1.0
 
 
@@ -33,7 +34,7 @@ class Crowd:
         return self._ends - asyncio.get_running_loop().time()
 
     def next_bytes(self, number, act):
-        """What the stranger of this number sends as its act of this number."""
+        """Returns the bytes that the given attacker sends in the given step."""
         behaviour = number % 4
         if behaviour == 0:
             corpus = self._chance.choice(self._corpora)

@@ -1,4 +1,4 @@
-"""Clients at a steady rate that know what they were promised."""
+"""Clients that send requests at a steady rate and record acknowledged writes."""
 
 import collections
 import random
@@ -15,16 +15,17 @@ TRIES_MAX = 3
 KEYS_A_CLIENT = 20
 CART_ITEMS_MAX = 40
 
-# One request as its client saw it. `seconds` is of all its tries; `error` is the last try's, or "";
-# `first_error` that of the first one, at `node`, which did not answer at all where `is_silent`.
+# One request as its client saw it. `seconds` covers all attempts. `error` is the last attempt's
+# error, or "". `first_error` and `node` describe the first attempt, and `is_silent` is true if that
+# attempt got no reply.
 Sample = collections.namedtuple("Sample", "when is_write seconds error first_error is_silent node")
 
 
 class Client(threading.Thread):
-    """Sets its own keys to rising numbers, reads them, and puts items into a cart of its own.
+    """Writes increasing numbers to its own keys, reads them, and adds items to its own cart.
 
-    It knows all nodes' addresses, as drivers of clusters do. Where a node fails it, it tries the
-    request at another, which all of its requests allow, and stays away from that one for a while.
+    If a node fails, the client retries on another and avoids the failed node for a while. All its
+    requests are safe to retry.
     """
 
     def __init__(self, number, addresses, rate, stop):
@@ -39,7 +40,7 @@ class Client(threading.Thread):
         self._avoid = {}
         self.acked = {}  # key -> highest number acknowledged
         self.tried = {}  # key -> highest number sent
-        self.items = set()  # acknowledged, of the cart
+        self.items = set()  # The cart items whose writes were acknowledged.
         self.samples = []
 
     @property
@@ -111,7 +112,7 @@ class Client(threading.Thread):
     def _add_item(self, number):
         context, siblings = self._node().execute_command("DGET", self.cart)
         items = {item for sibling in siblings for item in sibling.decode().split(",") if item}
-        # The cart is kept small: what is dropped here was seen, and is no longer asked for.
+        # Keep the cart small. Dropped items were already read, and are no longer checked.
         for old in sorted(items, key=int)[:-CART_ITEMS_MAX]:
             items.discard(old)
             self.items.discard(old)

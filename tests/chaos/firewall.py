@@ -1,4 +1,4 @@
-"""Cuts between loopback addresses, with a packet filter table of our own (nftables; needs root)."""
+"""Creates network partitions between loopback addresses with nftables. Requires root."""
 
 import shutil
 import subprocess
@@ -26,7 +26,7 @@ class Firewall:
         self._run(f"delete table {self._table}")
 
     def drop(self, sender, receiver):
-        """Nothing goes from one address to the other any more; the way back stays open."""
+        """Drops traffic from one address to another, in that direction only."""
         for match in self._matches:
             self._run(f"add rule {self._table} cut ip saddr {sender} ip daddr {receiver} {match} drop")
 

@@ -10,7 +10,9 @@ from harness.wait import wait_until
 
 
 def host_of(number):
-    """Not 127.0.0.1, from which clients come: they are to reach a node that is cut off."""
+    """Returns a node's address. It differs from the clients' 127.0.0.1, so clients can reach an
+    isolated node.
+    """
     return f"127.0.0.{10 + number}"
 
 

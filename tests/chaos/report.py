@@ -1,17 +1,18 @@
-"""What a chaos run came to: losses, success, error spells and latencies, in words and a picture."""
+"""Reports and charts a chaos run's lost writes, success rates, errors and latencies."""
 
 import collections
 
-# When, and the address of the node that is of no use to its clients then, or "".
+# A period of the run. `gone` is the address of the node that is unavailable during it, or "".
 Phase = collections.namedtuple("Phase", "name begin end gone")
 
 WRITES_MIN_PERCENT = 99.9
-# A death shows within 1 s, a hang or a cut within 3 s; errors may last a second longer.
+# A crash is detected within 1 s, and a hang or network partition within 3 s. Errors may last one
+# second longer.
 ERRORS_END_S = {"killed": 2.0, "hangs": 4.0, "cut off": 4.0, "can't send": 4.0}
 
 
 def lost_writes(nodes, clients):
-    """What was acknowledged and is not there, as each running node answers; a list of texts."""
+    """Returns descriptions of the acknowledged writes that any running node fails to return."""
     texts = []
     for node in nodes.running():
         connection = node.client(30)
@@ -35,7 +36,9 @@ def percentile(values, part):
 
 
 def figures(phases, samples):
-    """A row a phase: requests, success of writes, latencies in ms, when its last error was."""
+    """Returns one row per phase: requests, write success rate, latencies in ms and the time of the
+    last error.
+    """
     rows = []
     for phase in phases:
         name, begin, end, _ = phase
@@ -64,8 +67,9 @@ def figures(phases, samples):
 
 
 def has_failed(sample, phase):
-    """A request whose own node is gone may succeed elsewhere; one that a good node answered with an
-    error has failed, whatever its client does then."""
+    """Returns whether a request failed. A retry excuses an error from an unavailable node, but not
+    from a healthy one.
+    """
     is_own_gone = sample.is_silent or sample.node == phase.gone
     return bool(sample.error) or bool(sample.first_error and not is_own_gone)
 

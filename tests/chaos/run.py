@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""Faults under load, with real processes: tests/chaos/run.py [--minutes 5] [--picture FILE.svg].
+"""Injects faults into a real cluster under load.
 
-Five nodes, 40 clients at a steady rate; nodes are killed, hung, cut off (both ways and one way),
-joined, taken away and replaced meanwhile, and some keys get another N. Closes with what was
-promised and whether it held. Needs root for the packet filter; ends what it started.
+Usage: tests/chaos/run.py [--minutes 5] [--picture FILE.svg]
+
+40 clients use five nodes, which are killed, paused, partitioned, added, removed and replaced. The
+replication factor of some keys also changes. Reports whether each guarantee held. The packet filter
+requires root.
 """
 
 import argparse
@@ -29,7 +31,7 @@ FOUNDERS = 5
 
 
 class Plan:
-    """What happens when. Times are parts of the whole run, so that a short run has all of it."""
+    """The fault schedule. Times are fractions of the run, so a short run includes every fault."""
 
     def __init__(self, nodes, firewall, seconds, addresses):
         self._nodes, self._firewall = nodes, firewall
@@ -44,8 +46,9 @@ class Plan:
         wait_for_time(self._began + part * self._seconds)
 
     def phase(self, name, begin, end, gone=None):
-        """Runs `begin`, waits until part `end` of the run, and notes the time between. `gone`: the
-        node that is of no use to its clients meanwhile."""
+        """Calls `begin`, waits until fraction `end` of the run, and records the phase. `gone` is
+        the node that is unavailable during it.
+        """
         started = time.time()
         print(f"{started - self._began:6.1f} s  {name}", flush=True)
         begin()
@@ -139,12 +142,12 @@ def run_clients(process, addresses, rate, stop, results):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--minutes", type=float, default=5)
-    parser.add_argument("--rate", type=float, default=800, help="requests a second, all clients")
+    parser.add_argument("--rate", type=float, default=800, help="total requests per second")
     parser.add_argument("--engine", default="rocksdb")
-    parser.add_argument("--workers", default="1", help="of each node; 8 nodes share the machine")
+    parser.add_argument("--workers", default="1", help="workers per node; 8 nodes share the machine")
     parser.add_argument("--picture", type=pathlib.Path, help="draws latencies into this SVG file")
-    parser.add_argument("--json", type=pathlib.Path, help="writes the figures there")
-    parser.add_argument("--errors", type=pathlib.Path, help="lists each failed try there")
+    parser.add_argument("--json", type=pathlib.Path, help="write the results to this file")
+    parser.add_argument("--errors", type=pathlib.Path, help="list failed attempts in this file")
     options = parser.parse_args()
     directives = {"storage-engine": options.engine, "workers": options.workers}
     with Firewall(f"kindred_chaos_{os.getpid()}") as firewall, Nodes(FOUNDERS, directives) as nodes:

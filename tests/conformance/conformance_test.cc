@@ -1,4 +1,5 @@
-// What every engine must do: reads, writes, order, ranges, views, honesty about capabilities.
+// The behaviour that every engine must provide: reads, writes, key order, ranges, views and
+// accurate capabilities.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -24,7 +25,7 @@ TEST_P(Conformance, AMissingKeyIsNotFound) {
   EXPECT_TRUE(keys().empty());
 }
 
-TEST_P(Conformance, AWriteIsReadAtOnceAndOverwritten) {
+TEST_P(Conformance, ReadReturnsTheLatestWrite) {
   put("key", "one");
   EXPECT_EQ(get("key"), "one");
   put("key", "two, longer than before");
@@ -45,7 +46,7 @@ TEST_P(Conformance, ARemovedKeyIsGoneAndRemovingItAgainIsNoError) {
   EXPECT_EQ(get("key"), "back");
 }
 
-TEST_P(Conformance, OfTwoOperationsInABatchTheLaterWins) {
+TEST_P(Conformance, LaterOperationInABatchWins) {
   put("c", "old");
   WriteBatch batch;
   batch.put("a", "1");
@@ -69,7 +70,7 @@ TEST_P(Conformance, ABatchIsReusedAfterClear) {
   EXPECT_EQ(scan(), (Records{{"a", "1"}, {"b", "2"}}));
 }
 
-TEST_P(Conformance, ABatchWithAnEmptyKeyIsRefusedWhole) {
+TEST_P(Conformance, EmptyKeyRejectsTheEntireBatch) {
   WriteBatch batch;
   batch.put("good", "value");
   batch.put("", "value");
@@ -82,8 +83,8 @@ TEST_P(Conformance, ABatchWithAnEmptyKeyIsRefusedWhole) {
   EXPECT_TRUE(keys().empty());
 }
 
-// All strings of up to three of these bytes, put in an order that is not theirs.
-TEST_P(Conformance, AnyBytesAreKeysInUnsignedOrderAndPrefixesComeFirst) {
+// Inserts all strings of up to three of these bytes in shuffled order.
+TEST_P(Conformance, BinaryKeysSortByUnsignedBytes) {
   const std::array<char, 5> bytes = {'\0', '\1', 'm', '\x7f', '\xff'};
   std::vector<std::string> expected;
   for (const char first : bytes) {
@@ -134,7 +135,7 @@ TEST_P(Conformance, AVisitorStopsTheScan) {
   EXPECT_EQ(seen, "ab");
 }
 
-TEST_P(Conformance, EraseTakesTheRangeAndNothingElse) {
+TEST_P(Conformance, EraseRemovesOnlyTheRange) {
   using Keys = std::vector<std::string>;
   for (const char* key : {"a", "b", "ba", "c", "d"}) {
     put(key, key);
@@ -155,7 +156,7 @@ TEST_P(Conformance, EraseTakesTheRangeAndNothingElse) {
   ASSERT_TRUE(engine_->erase("", "").ok());
 }
 
-TEST_P(Conformance, BigKeysAndValuesComeBackWhole) {
+TEST_P(Conformance, LargeKeysAndValuesRoundTrip) {
   std::string value(16 << 20, '\0');
   for (std::size_t i = 0; i < value.size(); ++i) {
     value[i] = static_cast<char>(i * 31 >> 3);
@@ -172,8 +173,8 @@ TEST_P(Conformance, BigKeysAndValuesComeBackWhole) {
   EXPECT_EQ(get("big"), "small");
 }
 
-// Around the lengths at which engines begin to store a key otherwise.
-TEST_P(Conformance, LongKeysKeepTheOrderOfWholeKeys) {
+// The lengths are near the limits at which engines switch to another key representation.
+TEST_P(Conformance, LongKeysSortByAllTheirBytes) {
   std::vector<std::string> expected;
   for (const char* start : {"a", "b"}) {
     for (const std::size_t size : {1, 509, 510, 511, 512, 1023, 3000}) {
@@ -211,7 +212,7 @@ TEST_P(Conformance, LongKeysKeepTheOrderOfWholeKeys) {
   EXPECT_EQ(keys(), left);
 }
 
-// More than a page of any engine's scan; the visitor reads from the engine meanwhile.
+// The scan is longer than any engine's page, and the visitor reads from the engine during it.
 TEST_P(Conformance, AVisitorMayReadFromTheEngine) {
   WriteBatch batch;
   for (int i = 0; i < 3000; ++i) {
@@ -227,7 +228,7 @@ TEST_P(Conformance, AVisitorMayReadFromTheEngine) {
   EXPECT_EQ(seen, 3000);
 }
 
-TEST_P(Conformance, MultiGetAnswersEachKeyInItsPlace) {
+TEST_P(Conformance, MultiGetReturnsResultsInRequestOrder) {
   put("a", "1");
   put("b", "2");
   const std::vector<std::string_view> asked = {"b", "missing", "a", "b"};
@@ -260,7 +261,7 @@ TEST_P(Conformance, TryGetSeesWhatWasJustWrittenOrWouldBlock) {
   EXPECT_TRUE(pinned.view().empty());
 }
 
-TEST_P(Conformance, ViewsStayWhileOtherKeysAreReadAndOutliveNoReset) {
+TEST_P(Conformance, ViewsStayValidUntilReset) {
   if (!capabilities().try_get) {
     GTEST_SKIP() << "no try_get";
   }
@@ -279,7 +280,7 @@ TEST_P(Conformance, ViewsStayWhileOtherKeysAreReadAndOutliveNoReset) {
   pinned[0].reset();
   EXPECT_TRUE(pinned[0].view().empty());
   EXPECT_FALSE(pinned[0].holds_resource());
-  // Used again for another key while it still holds the first.
+  // Reuse a view that still pins another key.
   ASSERT_EQ(engine_->try_get("key7", &pinned[1]), TryGet::kFound);
   EXPECT_EQ(pinned[1].view(), std::string(200, 'h'));
 }
@@ -291,7 +292,7 @@ TEST_P(Conformance, CapabilitiesAreWhatTheFactoryPromised) {
   EXPECT_TRUE(!capabilities().can_sync || capabilities().persistent);
 }
 
-TEST_P(Conformance, GroupDurabilityWorksExactlyWithTheCapability) {
+TEST_P(Conformance, GroupDurabilityRequiresTheSyncCapability) {
   WriteBatch batch;
   batch.put("key", "value");
   const Status status = engine_->apply(batch, Durability::kGroup);
@@ -306,7 +307,7 @@ TEST_P(Conformance, GroupDurabilityWorksExactlyWithTheCapability) {
   }
 }
 
-TEST_P(Conformance, StatsAreTruthfulWithinAnEstimate) {
+TEST_P(Conformance, StatsAreApproximatelyCorrect) {
   WriteBatch batch;
   for (int i = 0; i < 5000; ++i) {
     batch.put("key" + std::to_string(i), std::string(100, 'v'));
@@ -321,7 +322,7 @@ TEST_P(Conformance, StatsAreTruthfulWithinAnEstimate) {
   EXPECT_TRUE(stats.memory_bytes + stats.disk_bytes > 0);
 }
 
-TEST_P(Conformance, ThreadsWorkAtTheSameTimeWhereTheEngineIsNotThreadBound) {
+TEST_P(Conformance, SupportsConcurrentThreadsUnlessThreadBound) {
   if (capabilities().thread_bound) {
     GTEST_SKIP() << "an instance belongs to one thread at a time";
   }

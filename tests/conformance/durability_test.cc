@@ -1,4 +1,4 @@
-// What must be there after a reopen, and which directories must be refused.
+// Checks which writes survive a reopen, and which directories an engine must refuse.
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -78,7 +78,7 @@ TEST_P(DurabilityConformance, GroupWritesSurviveTheProcess) {
   EXPECT_EQ(keys().size(), 199u);
 }
 
-// Unlogged writes may be lost, but a batch never in part.
+// Unlogged writes may be lost, but a batch is never applied partially.
 TEST_P(DurabilityConformance, UnloggedWritesAreLostBatchByBatch) {
   write_and_die(Durability::kNone);
   for (int i = 0; i < 100; ++i) {
@@ -120,7 +120,7 @@ TEST_P(DurabilityConformance, AnotherEnginesDirectoryIsRefusedUntouched) {
   EXPECT_EQ(get("key"), "value");
 }
 
-TEST_P(DurabilityConformance, ADirectoryOfSomethingElseIsRefused) {
+TEST_P(DurabilityConformance, UnrelatedDirectoryIsRefused) {
   const std::string dir = root_ + "/strange";
   std::filesystem::create_directory(dir);
   std::ofstream(dir + "/dump.rdb") << "REDIS";
@@ -129,7 +129,7 @@ TEST_P(DurabilityConformance, ADirectoryOfSomethingElseIsRefused) {
   EXPECT_EQ(try_open(dir).status.code, StatusCode::kCorruption);
 }
 
-TEST_P(DurabilityConformance, ACheckpointOpensAsWhatWasThere) {
+TEST_P(DurabilityConformance, CheckpointExcludesLaterWrites) {
   const std::string dir = root_ + "/checkpoint";
   put("key", "before");
   put("gone", "value");
@@ -164,7 +164,7 @@ std::vector<EngineCase> persistent_cases() {
   return cases;
 }
 
-// A plugin under test may keep nothing.
+// The plugin under test may not be persistent.
 GTEST_ALLOW_UNINSTANTIATED_PARAMETERIZED_TEST(DurabilityConformance);
 INSTANTIATE_TEST_SUITE_P(Engines, DurabilityConformance, testing::ValuesIn(persistent_cases()),
                          case_name);

@@ -34,7 +34,7 @@ std::unique_ptr<Engine> with_idle_faults(std::unique_ptr<Engine> engine) {
   return std::make_unique<FaultEngine>(std::move(engine), std::make_shared<FaultPlan>());
 }
 
-// Its server runs from the first open to the end of the program.
+// The Redis server starts at the first open and runs until the program exits.
 EngineFactory redis_factory_with_server() {
   EngineFactory factory = redis::redis_engine_factory();
   factory.open = [](const OpenOptions& options) {
@@ -85,13 +85,13 @@ std::vector<EngineCase> engine_cases() {
       // Memtables so small that the model test reads files, filters and range tombstones.
       {"rocksdb_small_buffers", "rocksdb", {{"write-buffer-bytes", "262144"}}, {}},
       {"rocksdb_buffered", "buffered_rocksdb", {}, {}},
-      // So small that most writes wait for the engine.
+      // The buffer is so small that most writes wait for the engine.
       {"rocksdb_little_buffer", "buffered_rocksdb", {{"buffer-bytes", "4096"}}, {}},
-      // Files for all but short values.
+      // All but short values are stored in separate files.
       {"rocksdb_with_files", "rocksdb_with_files", {{"file-value-bytes", "1000"}}, {}},
       {"lmdb_buffered", "buffered_lmdb", {{"buffer-bytes", "65536"}}, {}, 64},
       {"lmdb", "lmdb", {}, {}, 64},
-      // A map so small that it grows under way, also within a batch.
+      // The map is so small that it must grow during the tests, even within a batch.
       {"lmdb_small_map", "lmdb", {{"map-bytes", "1048576"}, {"sync-commits", "no"}}, {}},
       {"redis", "redis", {}, {}, 32},
       {"exported_memory", "exported-memory", {}, {}},

@@ -12,12 +12,12 @@
 namespace kindred::plugins {
 
 struct EngineCase {
-  std::string name;  // the test's
+  std::string name;  // The suffix of the test names.
   std::string engine;
   std::vector<std::pair<std::string, std::string>> settings;
-  // Put around the opened engine; may be empty.
+  // An optional wrapper for the opened engine.
   std::function<std::unique_ptr<Engine>(std::unique_ptr<Engine>)> decorate;
-  // A power of two: the model tests take a part of their steps where each write waits for a device.
+  // A power of two that divides the model tests' step count, for engines with slow writes.
   unsigned model_divisor = 1;
 };
 
@@ -25,7 +25,7 @@ inline std::string case_name(const testing::TestParamInfo<EngineCase>& info) {
   return info.param.name;
 }
 
-// With KINDRED_CONFORMANCE_SO in the environment: that shared object's engine alone.
+// Returns all cases, or only the engine in the shared object that KINDRED_CONFORMANCE_SO names.
 std::vector<EngineCase> engine_cases();
 
 // Every engine that a case names.

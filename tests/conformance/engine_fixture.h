@@ -1,4 +1,4 @@
-// One engine in a directory of its own, and the few words the tests say to it.
+// A fixture that opens one engine in a temporary directory.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -78,7 +78,7 @@ class EngineTest : public testing::TestWithParam<EngineCase> {
     ASSERT_TRUE(status.ok()) << status.text();
   }
 
-  // The value, or what the status says in angle brackets.
+  // Returns the value, or the error text in angle brackets.
   static std::string get(Engine* engine, std::string_view key) {
     std::string value;
     const Status status = engine->get(key, &value);

@@ -1,4 +1,4 @@
-// The memory engine as a shared object: export.h with an engine that sets plain views.
+// The memory engine as a shared object. It tests export.h with views that pin nothing.
 
 #include "plugins/api/export.h"
 #include "plugins/memory/memory_engine.h"

@@ -1,4 +1,4 @@
-// RocksDB as a shared object: export.h with an engine whose views hold pins, and that persists.
+// RocksDB as a shared object. It tests export.h with persistence and pinned views.
 
 #include "plugins/api/export.h"
 #include "plugins/rocksdb/rocksdb_engine.h"

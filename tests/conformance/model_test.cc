@@ -1,4 +1,4 @@
-// Long random runs against a sorted map that is right by definition.
+// Compares each engine with a sorted map over long runs of random operations.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -14,8 +14,8 @@ using Model = std::map<std::string, std::string>;
 
 class ModelConformance : public EngineTest {
  protected:
-  // Few distinct bytes and lengths around the eight that engines may compare first, so that keys
-  // meet again, share prefixes, and extend each other.
+  // Keys use few distinct bytes, so they repeat and share prefixes. Their lengths are around 8
+  // bytes, which engines may compare as one word.
   std::string any_key() {
     if (random_() % 4 != 0) {
       return "slot" + std::to_string(random_() % 3000);
@@ -113,7 +113,7 @@ TEST_P(ModelConformance, RandomOperationsAgreeWithASortedMap) {
 
 TEST_P(ModelConformance, ManyKeysFilledAndEmptiedInRandomOrder) {
   const std::uint64_t key_count = 30000 / GetParam().model_divisor;
-  // An odd factor visits each number below a power of two once, in no order.
+  // Multiplying by an odd number permutes the numbers below a power of two.
   const std::uint64_t range = (1 << 15) / GetParam().model_divisor;
   const auto key_of = [](std::uint64_t number) {
     const std::uint64_t hash = number * 0x9e3779b97f4a7c15u;

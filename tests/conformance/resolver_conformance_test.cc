@@ -1,4 +1,4 @@
-// What every resolver owes the store, on random inputs: docs/plugins.md.
+// Checks the required properties of every conflict resolver on random inputs (docs/plugins.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -15,7 +15,8 @@ namespace {
 
 constexpr int kRounds = 3000;
 
-// With KINDRED_CONFORMANCE_SO in the environment: that shared object's resolver alone.
+// Returns the built-in resolvers, or only the one in the shared object that KINDRED_CONFORMANCE_SO
+// names.
 const ResolverRegistry& resolver_registry() {
   static const ResolverRegistry kRegistry = [] {
     ResolverRegistry registry;
@@ -57,7 +58,8 @@ class ResolverConformance : public testing::TestWithParam<std::string> {
     return std::uniform_int_distribution<size_t>(0, bound - 1)(random_);
   }
 
-  // Numbers, arrays, lines and any bytes: few different ones, so that values share parts.
+  // Returns a number, a JSON array, lines or random bytes. The ranges are small so that values
+  // overlap.
   std::string any_value() {
     switch (below(5)) {
       case 0:
@@ -109,7 +111,7 @@ class ResolverConformance : public testing::TestWithParam<std::string> {
   const Resolver* resolver_ = resolver_registry().find(GetParam());
 };
 
-TEST_P(ResolverConformance, TheSameValuesGiveTheSame) {
+TEST_P(ResolverConformance, IsDeterministic) {
   for (int i = 0; i < kRounds; ++i) {
     const Values values = any_values();
     ASSERT_EQ(resolve(values), resolve(values));
@@ -126,8 +128,8 @@ TEST_P(ResolverConformance, OrderAndRepetitionDontMatter) {
   }
 }
 
-// What a read-modify-write stores may meet again what it was made of.
-TEST_P(ResolverConformance, AResultAmongWhatItWasMadeOfIsTheResult) {
+// A stored result can later be resolved together with its own inputs.
+TEST_P(ResolverConformance, ResolvingAResultWithItsInputsChangesNothing) {
   for (int i = 0; i < kRounds; ++i) {
     const Values values = any_values();
     const std::string resolved = resolve(values);

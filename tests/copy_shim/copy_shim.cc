@@ -1,7 +1,6 @@
-// Appends a line to the file that KINDRED_COPIES names for each large copy or fill that a thread
-// with an event loop makes. Unlike a latency, that does not depend on how busy the machine is.
-//
-// The C library's headers are left out: they may define these functions inline.
+// Logs each large memcpy, memmove or memset on an event loop thread to the file that KINDRED_COPIES
+// names. Unlike a latency measurement, this does not depend on the machine's load. The C string
+// headers are omitted, because they may define these functions inline.
 
 #include <dlfcn.h>
 

@@ -1,5 +1,4 @@
-"""Random commands on few keys: hashes, sets, sorted sets, lists, streams, places, HyperLogLogs, strings, and what works on
-all of them, with arguments that are wrong now and then."""
+"""Generates random commands of all data types on a few keys, sometimes with invalid arguments."""
 
 import random
 
@@ -25,7 +24,9 @@ def exactly(reply):
 
 
 def sorted_texts(reply):
-    """Redis compares up to the first NUL: what begins alike comes in any order."""
+    """Sorts a reply. Redis compares only up to the first NUL, so strings that match up to there
+    have no defined order.
+    """
     kind, content = reply
     if isinstance(content, list) and any(b"\0" in (text or b"") for _, text in content):
         return in_order(reply)
@@ -33,7 +34,7 @@ def sorted_texts(reply):
 
 
 def page(reply):
-    """A page that has all: its elements in any order."""
+    """Normalizes a scan page that holds all elements, whose order is undefined."""
     kind, content = reply
     if kind != b"*" or not isinstance(content, list) or len(content) != 2:
         return reply
@@ -55,7 +56,7 @@ def without_near_end(words):
 
 
 def without_lowest_rank(words):
-    """Redis 7.0 overflows as it negates this RANK of LPOS, and tells more than it was asked for."""
+    """Avoids the lowest RANK of LPOS, which overflows in Redis 7.0 and returns too many matches."""
     lowest = b"-9223372036854775808"
     if words[0] != b"LPOS":
         return words
@@ -64,7 +65,7 @@ def without_lowest_rank(words):
 
 
 class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, HyperLogLogCommands):
-    """Gives (words, how to compare) one after the other."""
+    """Generates pairs of command arguments and a function that normalizes the reply."""
 
     def __init__(self, seed):
         self._random = random.Random(seed)
@@ -72,13 +73,14 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
 
     def next(self):
         words, compared = self._random.choice(self._makers)()
-        is_by_name = any(word in EVEN_KEYS for word in words[1:3])  # spoiled, it might meet different scores
+        # A corrupted lexicographic command could run on members with different scores.
+        is_by_name = any(word in EVEN_KEYS for word in words[1:3])
         if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and not is_by_name:
             return without_lowest_rank(without_near_end(self._spoil(words))), lambda reply: some_error(compared(reply))
         return without_lowest_rank(words), compared
 
     def _spoil(self, words):
-        """One argument too many, too few, or of another kind."""
+        """Corrupts a command by adding, removing or replacing an argument."""
         words = list(words)
         which = self._random.randrange(3)
         wrong = self._value()
@@ -214,7 +216,7 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
 
     @staticmethod
     def _about(reply):
-        """Seconds to live: the two servers were asked at different moments."""
+        """Approximates a TTL, because the two servers are queried at different times."""
         kind, number = reply
         return (kind, b"many") if kind == b":" and int(number) > 0 else reply
 

@@ -21,7 +21,7 @@ class DatabaseCommands(Commands):
                 *self._random.choice([[], [b"REPLACE"]])], exactly
 
     def make_whole_database(self):
-        """Seldom, as all nodes take part."""
+        """Makes a database-wide command. These are rare because they involve all nodes."""
         if self._random.random() < 0.7:
             return self.make_select()
         return self._random.choice([[b"KEYS", b"k*"], [b"KEYS", b"k*"], [b"FLUSHDB", b"SYNC"],

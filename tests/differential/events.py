@@ -1,13 +1,15 @@
-"""The keyspace events that random commands come to."""
+"""Collects the keyspace events that random commands produce."""
 
 MARK = b"mark of the events"
 CLASSES = b"EA"
-# Each key of these is a request of its own. They run side by side, so only each key's events have an order.
+# The events of these commands are compared in order for each key, but not across keys.
 OF_INDEPENDENT_KEYS = {b"DEL", b"UNLINK", b"MSET", b"MSETNX", b"XREADGROUP"}
 
 
 class Events:
-    """Stands in for a Server: its replies are the events of each command, as `listener` hears them."""
+    """Wraps a Server and returns each command's events, as received by `listener`, instead of its
+    reply.
+    """
 
     def __init__(self, server, listener):
         self._server = server
@@ -29,5 +31,5 @@ class Events:
                 events.append((channel, key))
         if words[0].upper() in OF_INDEPENDENT_KEYS:
             events.sort(key=lambda event: event[1])
-        # One text, which no way of comparing replies sorts.
+        # Join the events into one string, so that reply normalization cannot reorder them.
         return (b"+", b", ".join(b" ".join(event) for event in events))

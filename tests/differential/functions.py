@@ -13,7 +13,7 @@ FLAGS = [b"", b"'no-writes'", b"'allow-stale', 'no-writes'", b"'allow-oom'", b"'
 
 
 class FunctionCommands(Commands):
-    """In place of Commands."""
+    """A replacement for Commands that loads and calls functions."""
 
     def __init__(self, seed):
         super().__init__(seed)

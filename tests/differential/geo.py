@@ -1,4 +1,4 @@
-"""Random commands on places, for Commands to choose among."""
+"""Generates random geospatial commands."""
 
 from differential.replies import in_order, some_error
 
@@ -15,7 +15,7 @@ def exactly(reply):
 
 
 class GeoCommands:
-    """For a class that has _random, _key and _maybe."""
+    """A mixin that requires _random, _key and _maybe."""
 
     def _geo_key(self):
         return self._random.choice(GEO_KEYS)
@@ -24,7 +24,7 @@ class GeoCommands:
         return self._random.choice(PLACES)
 
     def _point(self):
-        """Anywhere, or near the edges of the map."""
+        """Returns random coordinates, sometimes near the edges of the map."""
         longitude = self._random.choice([self._random.uniform(-180, 180), self._random.uniform(179, 180),
                                          self._random.uniform(-180, -179), self._random.gauss(10, 1)])
         latitude = self._random.choice([self._random.uniform(-85.05, 85.05), self._random.uniform(84, 85.05),
@@ -71,7 +71,7 @@ class GeoCommands:
                 *self._told()], some_error
 
     def make_geosearch_any(self):
-        """Keys of scores that no place has: many lie together."""
+        """Searches sorted sets with arbitrary scores, many of which decode to nearby points."""
         return [b"GEOSEARCH", self._key(), b"FROMLONLAT", *self._point(), *self._shape()], in_order
 
     def make_geosearchstore(self):

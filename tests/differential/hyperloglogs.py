@@ -10,7 +10,9 @@ def exactly(reply):
 
 
 def registers(reply):
-    """Of a payload: servers may choose other runs for the same registers, and Redis keeps a count there."""
+    """Extracts the registers from a payload, ignoring the run-length encoding and Redis's cached
+    count.
+    """
     kind, payload = reply
     if kind != b"$" or payload is None or payload[:4] != b"HYLL":
         return reply
@@ -33,7 +35,7 @@ def registers(reply):
 
 
 class HyperLogLogCommands:
-    """For a class that has _random, _key and _maybe."""
+    """A mixin that requires _random, _key and _maybe."""
 
     def _log_key(self):
         return self._random.choice(LOG_KEYS)

@@ -11,7 +11,7 @@ def exactly(reply):
 
 
 class ListCommands:
-    """For a class that has _random, _key, _field, _some and _maybe."""
+    """A mixin that requires _random, _key, _field, _some and _maybe."""
 
     def _element(self):
         return self._random.choice([b"a", b"b", b"c", b"1", self._field()])
@@ -60,7 +60,7 @@ class ListCommands:
                 *self._maybe(b"COUNT", self._of(COUNTS))], exactly
 
     def make_waiting_list_pop(self):
-        """Where there is nothing, its time is soon over."""
+        """Makes a blocking list pop with a short timeout."""
         keys = self._some(self._key, 3)
         timeout = self._of([b"0.001", b"1e-3", b"-1", b"x"])
         return self._of([

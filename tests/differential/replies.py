@@ -41,7 +41,7 @@ def in_order(reply):
 
 
 def in_order_by_pairs(reply):
-    """The same of a flat list of names and values."""
+    """Sorts a flat list of names and values by pairs."""
     kind, content = reply
     if kind != b"*" or not isinstance(content, list):
         return in_order(reply)
@@ -49,5 +49,5 @@ def in_order_by_pairs(reply):
 
 
 def some_error(reply):
-    """Of two errors in one command, either may be named."""
+    """Treats errors as equal, because a command with two mistakes may report either one."""
     return (b"-", b"") if reply[0] == b"-" else reply

@@ -52,13 +52,14 @@ class Server:
 
 
 class Watched:
-    """A connection that sends a few commands at a time as a transaction, which has to run as one."""
+    """A connection that sends small groups of commands as transactions after WATCH."""
 
     QUEUED = 4
 
     def __init__(self, server):
         self._server = server
-        server.ask([[b"KEYSPACE", b"SET", b"*", b"TOGETHER", b"0"]])  # redis-server needs and has none
+        # redis-server rejects this command and does not need it.
+        server.ask([[b"KEYSPACE", b"SET", b"*", b"TOGETHER", b"0"]])
 
     def ask(self, commands):
         replies = []
@@ -68,7 +69,9 @@ class Watched:
         return replies
 
     def _as_one(self, queue):
-        """None where a command is of the whole store, or is refused as it is queued."""
+        """Runs a transaction. Returns None if a command affects the whole store or is rejected when
+        queued.
+        """
         if any(words[0] in (b"FLUSHALL", b"KEYS", b"DBSIZE", b"SCAN", b"RANDOMKEY") for words in queue):
             return None
         *queued, (kind, replies) = self._server.ask([[b"WATCH", b"watched"], [b"MULTI"], *queue, [b"EXEC"]])
@@ -79,7 +82,7 @@ class Watched:
 
 def start_redis(folder):
     port = free_port()
-    # By its default `hz` it ends a short wait up to 100 ms late.
+    # With its default `hz`, Redis ends a blocking command up to 100 ms late.
     process = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "", "--hz", 500],
                       pathlib.Path(folder))
     process.start()
@@ -100,8 +103,9 @@ def first_difference(ours, theirs, batch, is_scripted):
 
 
 def compare(ours, theirs, seed, count, progress=None, is_scripted=False, kind=Commands):
-    """Sends `count` commands to both; returns the first difference of each command. After one, both
-    begin anew: the keys may differ from there on."""
+    """Sends `count` commands to both servers and returns the first mismatch of each command. Both
+    servers are reset after a mismatch, since their data may differ.
+    """
     commands = kind(seed)
     differences = {}
     for done in range(0, count, BATCH):

@@ -28,7 +28,7 @@ def with_exponents(page):
 
 
 class SortedSetCommands:
-    """For a class that has _random, _key, _field and _some."""
+    """A mixin that requires _random, _key, _field and _some."""
 
     def _score(self):
         return self._random.choice(SCORES)
@@ -109,7 +109,7 @@ class SortedSetCommands:
                 *self._maybe(b"COUNT", b"3")], exactly
 
     def make_waiting_pop(self):
-        """Where there is nothing, its time is soon over."""
+        """Makes a blocking sorted set pop with a short timeout."""
         keys = self._some(self._key, 3)
         timeout = self._random.choice([b"0.01", b"0.001", b"1e-2", b"-1", b"x", b"inf"])
         return self._random.choice([

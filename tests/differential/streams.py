@@ -6,7 +6,7 @@ CONSUMERS = [b"c0", b"c1", b"c2"]
 # Idle times are either far below the middle one or far above.
 NEVER_MS, LONG_MS, LONGER_MS = b"100000000", b"1000000", b"5000000"
 UNIX_MS_MIN = 10 ** 12
-# What Redis tells of its memory, and what depends on the moment.
+# These fields depend on timing or on Redis's memory layout.
 VAGUE = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
 
 
@@ -15,7 +15,7 @@ def exactly(reply):
 
 
 def without_times(reply):
-    """A reply of XINFO."""
+    """Removes time-dependent values from an XINFO reply."""
     kind, content = reply
     if kind == b"%":
         return (kind, [(name, None if name[1] in VAGUE else without_times(value)) for name, value in content])
@@ -35,13 +35,15 @@ def without_idle(reply):
 
 
 def whether_stream(reply):
-    """The encoding of another type tells how large it once was."""
+    """Compares only whether the encoding is a stream's. Other encodings depend on the key's past
+    size.
+    """
     kind, encoding = reply
     return reply if kind != b"$" or encoding in (None, b"stream") else (kind, b"of another type")
 
 
 class StreamCommands:
-    """For a class that has _random, _key, _field, _value and _some."""
+    """A mixin that requires _random, _key, _field, _value and _some."""
 
     _stream_ms = 10
 

@@ -1,12 +1,13 @@
-// A broken disk for one process, preloaded into it (LD_PRELOAD).
+// Simulates a faulty disk for one process through LD_PRELOAD.
 //
-// KINDRED_SHIM_DIR: only files below it are meant.
-// KINDRED_SHIM_CONTROL: a file that says what the disk does now: "full" (ENOSPC), "read-only"
-// (EROFS), "failing" (EIO), anything else or no file: it works. KINDRED_SHIM_JOURNAL: a file that
-// is told how much of each file was synced, a line each:
-//   wrote BEGIN END PATH | syncing PATH | synced SIZE PATH | renamed FROM TO | made PATH
-// What a file has beyond its last such size is what a loss of power may take, and what was written
-// at a place of it (pwrite) after the last sync began.
+// KINDRED_SHIM_DIR limits the shim to files below that directory.
+// KINDRED_SHIM_CONTROL names a file that selects the current fault: "full" (ENOSPC), "read-only"
+// (EROFS) or "failing" (EIO). Otherwise the disk works.
+// KINDRED_SHIM_JOURNAL names a file that receives one line for each event:
+// wrote BEGIN END PATH | syncing PATH | synced SIZE PATH | renamed FROM TO | made PATH
+//
+// A power failure may lose the bytes beyond a file's last synced size, and those written with
+// pwrite after the last sync began.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -23,7 +24,7 @@
 namespace {
 
 constexpr int kFilesMax = 65536;
-char* paths[kFilesMax];  // by descriptor; null: not ours
+char* paths[kFilesMax];  // Indexed by file descriptor. Null for files that are not tracked.
 
 template <typename Function>
 Function real(Function, const char* name) {
@@ -39,7 +40,7 @@ bool is_ours(int file) {
   return file >= 0 && file < kFilesMax && paths[file] != nullptr;
 }
 
-/// The error that every change gets now; 0: none.
+/// Returns the errno with which writes currently fail, or 0 if the disk works.
 int trouble() {
   static const char* const control = std::getenv("KINDRED_SHIM_CONTROL");
   if (control == nullptr) {
@@ -79,7 +80,7 @@ void tell(const char* format, ...) {
   const int file = REAL(open)(journal, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (file >= 0) {
     if (REAL(write)(file, line, static_cast<size_t>(size)) < 0) {
-      std::abort();  // a journal with holes would make the test wrong
+      std::abort();  // An incomplete journal would invalidate the test.
     }
     REAL(close)(file);
   }

@@ -1,4 +1,4 @@
-"""The admin pages: what they tell, when a node is ready, and what strangers can do to the port."""
+"""Tests the HTTP admin pages: content, readiness and resistance to abuse."""
 
 import contextlib
 import http.client
@@ -44,7 +44,7 @@ def plain(port):
 
 
 def answer_and_end(connection):
-    """All that the other side says until it closes."""
+    """Reads until the server closes the connection and returns the data."""
     said = b""
     with contextlib.suppress(ConnectionResetError):
         while chunk := connection.recv(65536):
@@ -53,7 +53,7 @@ def answer_and_end(connection):
 
 
 def exchange(port, request):
-    """What the node says to these bytes until it closes the connection."""
+    """Sends the bytes and returns the node's entire response."""
     with plain(port) as connection:
         connection.sendall(request)
         return answer_and_end(connection)
@@ -92,7 +92,7 @@ class PagesTest(unittest.TestCase):
         return (not any(client.execute_command("RING", "TRANSFERS") for client in clients)
                 and len({client.info()["ring_epoch"] for client in clients}) == 1)
 
-    def test_metrics_are_what_info_counts(self):
+    def test_metrics_match_info(self):
         status, headers, text = get(self.admin, "/metrics")
         self.assertEqual(status, 200)
         self.assertEqual(headers["Content-Type"], "text/plain; version=0.0.4; charset=utf-8")
@@ -113,7 +113,7 @@ class PagesTest(unittest.TestCase):
         self.assertEqual(told['kindred_command_duration_seconds_count{command="get"}'], 50)
         self.assertGreater(told['kindred_command_duration_seconds_sum{command="set"}'], 0)
 
-    def test_ring_is_ring_status(self):
+    def test_ring_page_matches_ring_status(self):
         status, headers, text = get(self.admin, "/ring")
         self.assertEqual((status, headers["Content-Type"]), (200, "application/json"))
         ring = json.loads(text)
@@ -131,7 +131,7 @@ class PagesTest(unittest.TestCase):
         self.assertIn('href="/metrics"', get(self.admin, "/")[2])
         self.assertEqual(get(self.admin, "/healthz")[2], "ok\n")
 
-    def test_a_connection_serves_many_requests_also_at_once(self):
+    def test_keep_alive_and_pipelined_requests(self):
         connection = http.client.HTTPConnection("127.0.0.1", self.admin, timeout=TIMEOUT_S)
         with contextlib.closing(connection):
             for path in PAGES * 3:
@@ -145,13 +145,13 @@ class PagesTest(unittest.TestCase):
         self.assertEqual(said.count(b"HTTP/1.1 200 OK\r\n"), 2002)
         self.assertTrue(said.endswith(b"\r\n\r\nok\n"))
 
-    def test_who_says_no_more_gets_the_answers_to_all_it_said(self):
+    def test_half_closed_client_receives_all_replies(self):
         with plain(self.admin) as connection:
             connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n" * 2)
             connection.shutdown(socket.SHUT_WR)
             self.assertEqual(answer_and_end(connection).count(b"HTTP/1.1 200 OK"), 2)
 
-    def test_refuses_what_it_does_not_serve(self):
+    def test_unsupported_requests_are_rejected(self):
         self.assertEqual(get(self.admin, "/nothing")[0], 404)
         status, headers, _ = ask(self.admin, "POST", "/metrics", body="x" * 100)
         self.assertEqual((status, headers["Allow"]), (405, "GET, HEAD"))
@@ -161,7 +161,7 @@ class PagesTest(unittest.TestCase):
                         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"):
             self.assertEqual(status_of(exchange(self.admin, request)), 400, request)
 
-    def test_prometheus_scrapes_it_by_conf(self):
+    def test_prometheus_scrapes_with_the_shipped_configuration(self):
         folder = tempfile.TemporaryDirectory(prefix="kindred-admin-")
         self.addCleanup(folder.cleanup)
         listen = f"127.0.0.1:{free_port()}"
@@ -179,7 +179,7 @@ class PagesTest(unittest.TestCase):
         prometheus.start()
 
         def seen():
-            with contextlib.suppress(OSError, ValueError):  # it may still start, and say so
+            with contextlib.suppress(OSError, ValueError):  # Prometheus may still be starting.
                 answer = get(int(listen.split(":")[1]), "/api/v1/query?query=kindred_members_up")[2]
                 return [one["value"][1] for one in json.loads(answer)["data"]["result"]]
             return []
@@ -193,12 +193,12 @@ class ReadinessTest(unittest.TestCase):
             return get(port, "/readyz")[::2]
         return None
 
-    def test_follows_the_node(self):
+    def test_readiness_follows_the_node_state(self):
         admin = free_port()
         with Cluster(1) as cluster:
             node = cluster.add_node({"admin-port": admin, "auto-join": "no"})
             node.start()
-            wait_until(lambda: self.readiness(admin) == (503, "in no cluster yet\n"), TIMEOUT_S,
+            wait_until(lambda: self.readiness(admin) == (503, "not in a cluster yet\n"), TIMEOUT_S,
                        "a node that waits to join is not ready")
             self.assertEqual(get(admin, "/healthz")[0], 200)
             self.assertEqual(get(admin, "/ring")[0], 503)
@@ -221,7 +221,7 @@ class StrangersTest(unittest.TestCase):
         cls.addClassCleanup(cls.cluster.destroy)
         cls.cluster.start()
 
-    def test_hostile_bytes_leave_it_as_it_was(self):
+    def test_malformed_requests_do_not_affect_the_node(self):
         draw = random.Random(SEED)
         head = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
         pid = self.cluster.nodes[0].pid
@@ -251,7 +251,7 @@ class StrangersTest(unittest.TestCase):
         self.assertEqual(get(self.admin, "/metrics")[0], 200)
         self.assertLess(resident_bytes(pid) - before, 8 << 20)
 
-    def test_two_hundred_connections_keep_nobody_out(self):
+    def test_two_hundred_connections_do_not_block_new_ones(self):
         with contextlib.ExitStack() as stack:
             silent = [stack.enter_context(plain(self.admin)) for _ in range(200)]
             for number, connection in enumerate(silent):
@@ -264,7 +264,7 @@ class StrangersTest(unittest.TestCase):
             self.assertEqual(redis_cli(self.cluster.ports[0], "PING"), "PONG")
         wait_until(lambda: self.open_sockets() == 0, TIMEOUT_S, "they are all let go")
 
-    def test_slow_bytes_end_in_time(self):
+    def test_slow_requests_time_out(self):
         with plain(self.admin) as connection:
             connection.settimeout(1)
             sent = 0
@@ -277,7 +277,7 @@ class StrangersTest(unittest.TestCase):
             self.assertEqual(said, b"")
             self.assertLess(sent, 15)
 
-    def test_stopping_waits_for_no_one(self):
+    def test_shutdown_does_not_wait_for_connections(self):
         with Cluster(1, {"storage-engine": "memory", "admin-port": free_port()}) as cluster:
             node = cluster.nodes[0]
             with plain(int(node.command[-1])) as connection:

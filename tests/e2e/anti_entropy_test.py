@@ -1,4 +1,4 @@
-"""Repair: copies that differ, with no hint and no read to tell of it, become equal by themselves."""
+"""Tests that anti-entropy reconciles replicas without hints or read repair."""
 
 import shutil
 import unittest
@@ -12,7 +12,7 @@ NODES = 3
 KEYS = 10_000
 BATCH = 500
 NEVER = 0
-# Copies are brought together by what is tested here alone: no hint is kept, and nothing is read.
+# Hints are disabled and nothing is read, so only anti-entropy can repair the replicas.
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "async", "hint-store-max": 0}
 
 
@@ -45,7 +45,7 @@ class AntiEntropyTest(unittest.TestCase):
             client.set(key, value)
 
     def count_held(self, node, value, keys):
-        """How many of the keys have this very value in the node's own copies."""
+        """Returns how many of the keys have this value in the node's local replicas."""
         replies = self.in_batches(node, [("DGET", key, "LOCAL") for key in keys])
         return sum(reply[1] == [value] for reply in replies)
 
@@ -71,9 +71,10 @@ class AntiEntropyTest(unittest.TestCase):
             self.assertEqual(figures["hints_delivered"], "0")
 
     def assert_quiet(self, cycles):
-        """Nothing is written: whole cycles at every node find nothing to repair."""
+        """Asserts that full anti-entropy cycles on an idle cluster find nothing to repair."""
         before = self.repaired()
-        begun_by_each = self.partition_count() * (NODES - 1) // 2  # of two owners one begins
+        # One replica of each pair starts the exchange.
+        begun_by_each = self.partition_count() * (NODES - 1) // 2
         for _ in range(cycles):
             begun = self.exchanges()
             wait_until(lambda: all(now >= then + begun_by_each
@@ -86,7 +87,7 @@ class AntiEntropyTest(unittest.TestCase):
                                                 "bytes")]
 
     def assert_counted(self, node, before, rows):
-        """INFO counted exactly what RING REPAIR told of."""
+        """Asserts that the INFO counters match the result of RING REPAIR."""
         told = [sum(row[name] for row in rows)
                 for name in (b"exchanges", b"keys_compared", b"keys_repaired", b"bytes")]
         self.assertEqual([now - then for now, then in zip(self.counts(node), before)], told)
@@ -95,7 +96,7 @@ class AntiEntropyTest(unittest.TestCase):
         return len(redis.Redis(port=self.cluster.ports[0]).execute_command("RING", "OWNERS"))
 
     def write_while_it_is_down(self, absent, present, keys, collections=None):
-        """Writes that the node misses, and nobody keeps for it."""
+        """Writes keys while the node is down, without leaving hints."""
         absent.kill()
         wait_until(lambda: all(self.sees(node, NODES - 1) for node in present), 30,
                    "the others take it for down")
@@ -106,7 +107,7 @@ class AntiEntropyTest(unittest.TestCase):
         absent.wait_ready()
         self.cluster.settle()
 
-    def test_a_node_that_missed_writes_gets_them_by_the_interval_alone(self):
+    def test_periodic_anti_entropy_delivers_missed_writes(self):
         self.start(interval_ms=500)
         *present, absent = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]
@@ -119,12 +120,12 @@ class AntiEntropyTest(unittest.TestCase):
         self.assert_nothing_else_repaired()
         self.assert_quiet(cycles=2)
 
-    def test_ring_repair_brings_together_both_ways_and_tells_what_it_found(self):
+    def test_ring_repair_syncs_both_directions_and_reports_differences(self):
         self.start(interval_ms=NEVER)
         *present, absent = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]
         self.write(present[0], b"old", keys)
-        # Two of three copies acknowledge; the third has to have them all before it goes.
+        # Writes wait for only two replicas, so let the third catch up before stopping it.
         wait_until(lambda: self.count_held(absent, b"old", keys) == KEYS, 30, "every copy is there")
         self.write_while_it_is_down(absent, present, keys[:KEYS // 2])
         self.assertEqual(self.count_held(absent, b"new", keys), 0)
@@ -137,7 +138,7 @@ class AntiEntropyTest(unittest.TestCase):
         self.assertGreater(one[b"bytes"], 0)
         self.assertEqual(self.count_held(absent, b"new", keys), one[b"keys_repaired"])
         before = self.counts(present[1])
-        rest = self.repair(present[1])  # asked at one of those that have all
+        rest = self.repair(present[1])  # Run the repair on an up-to-date node.
         self.assert_counted(present[1], before, rest)
         moved = info(present[1], "background")
         self.assertGreaterEqual(int(moved["background_bytes_anti_entropy"]),
@@ -154,7 +155,7 @@ class AntiEntropyTest(unittest.TestCase):
             self.assertEqual(sum(row[b"keys_compared"] for row in again), 0)
         self.assert_nothing_else_repaired()
 
-    def test_records_gone_behind_the_nodes_back_come_back(self):
+    def test_externally_deleted_records_are_restored(self):
         self.start(interval_ms=NEVER)
         *present, robbed = self.cluster.nodes
         keys = [f"key:{number}" for number in range(2000)]
@@ -193,7 +194,7 @@ class AntiEntropyTest(unittest.TestCase):
         self.assertEqual([self.counts(node)[1] for node in self.cluster.nodes], compared)
         self.assert_nothing_else_repaired()
 
-    def test_background_work_gives_way_to_requests_and_comes_back(self):
+    def test_background_work_yields_to_requests_and_resumes(self):
         self.start(interval_ms=100, directives={"background-p99-target-us": 1, "workers": 1})
         node = self.cluster.nodes[0]
         keys = [f"key:{number}" for number in range(BATCH)]
@@ -214,7 +215,7 @@ class AntiEntropyTest(unittest.TestCase):
         wait_until(lambda: rate_under_load() == background("rate_max"), 30, "any is now")
         self.assertGreater(background("speedups"), 0)
 
-    def test_a_wiped_node_is_whole_again_by_itself(self):
+    def test_a_wiped_node_bootstraps_automatically(self):
         self.start(interval_ms=500)
         *present, wiped = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]

@@ -1,4 +1,4 @@
-"""EXEC of queues that run at the leader: with scripts, with SMOVE and its like, and with Dynamo's commands beside them."""
+"""Tests transactions that contain scripts, multi-key commands and versioned commands."""
 
 import hashlib
 import threading
@@ -51,7 +51,7 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertIsInstance(unknown, redis.exceptions.NoScriptError)
         self.assertIn("Error compiling", str(broken))
 
-    def test_a_queue_loads_its_script_calls_functions_and_chooses_a_database(self):
+    def test_a_transaction_loads_a_script_calls_functions_and_selects_a_database(self):
         text = ADD + " -- loaded by the queue"
         sha = hashlib.sha1(text.encode()).hexdigest()
         self.mine.function_load("#!lua name=queued\nredis.register_function('twice', function(keys) "
@@ -63,7 +63,7 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertEqual(redis.Redis(port=self.cluster.ports[1], db=2).get("c"), b"10")
         self.assertIsNone(self.other.get("c"))
 
-    def test_messages_leave_in_their_order_once_all_is_written(self):
+    def test_messages_are_published_in_order_after_commit(self):
         listener = self.other.pubsub()
         self.addCleanup(listener.close)
         listener.subscribe("news")
@@ -76,7 +76,7 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertEqual([listener.get_message(timeout=10)["data"] for _ in range(3)], [b"first", b"second", b"third"])
         self.assertTrue(self.mine.ping())
 
-    def test_a_watched_key_that_was_written_ends_it(self):
+    def test_writing_a_watched_key_aborts_the_transaction(self):
         with self.mine.pipeline() as pipeline:
             pipeline.watch("e")
             self.other.set("e", 7)
@@ -86,7 +86,7 @@ class AtomicQueuesTest(unittest.TestCase):
                 pipeline.execute()
         self.assertEqual(self.other.get("e"), b"7")
 
-    def test_nobody_sees_a_part_of_it(self):
+    def test_partial_transactions_are_never_visible(self):
         sums = []
 
         def move(client):
@@ -107,7 +107,7 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertEqual(execute(self.mine, *queue, watch="{g}n"), [1, 1])
         self.assertEqual(execute(self.mine, *queue), [2, 2])
 
-    def test_a_killed_script_takes_its_queue_with_it(self):
+    def test_killing_a_script_aborts_its_transaction(self):
         def kill():
             try:
                 return self.mine.script_kill()
@@ -121,14 +121,15 @@ class AtomicQueuesTest(unittest.TestCase):
         killer.join()
         self.assertIsNone(self.other.get("h"))
 
-    def test_versions_are_written_beside_scripts_and_moves(self):
+    def test_versioned_writes_combine_with_scripts_and_moves(self):
         self.mine.sadd("{i}from", "x")
         self.mine.execute_command("DPUT", "{i}v", "", "before")
         context, seen, moved, (_, versions) = execute(
             self.mine, ("DPUT", "{i}v", "", "beside"), ("EVAL", "return redis.call('GET', KEYS[1])", 1, "{i}v"),
             ("SMOVE", "{i}from", "{i}to", "x"), ("DGET", "{i}v"), watch="{i}v")
         self.assertEqual((seen, moved, versions), (b"beside", 1, [b"before", b"beside"]))
-        self.other.execute_command("DPUT", "{i}v", context, "after")  # the context is the owner's
+        # The context returned by EXEC is valid outside the transaction.
+        self.other.execute_command("DPUT", "{i}v", context, "after")
         self.assertEqual(self.other.execute_command("DGET", "{i}v")[1], [b"before", b"after"])
 
     def test_a_version_that_is_refused_is_seen_by_nobody(self):
@@ -139,11 +140,11 @@ class AtomicQueuesTest(unittest.TestCase):
         self.assertIsInstance(refused, redis.ResponseError)
         self.assertEqual(seen, b"second")
 
-    def test_a_script_finds_the_keys_that_its_queue_has_written(self):
+    def test_a_script_sees_earlier_writes_of_its_transaction(self):
         replies = execute(self.mine, ("SET", "{m}1", 1), ("EVAL", "return redis.call('KEYS', '{m}*')", 0))
         self.assertEqual(replies, [b"OK", [b"{m}1"]])
 
-    def test_a_long_queue_is_not_starved_by_short_scripts(self):
+    def test_a_long_transaction_is_not_starved_by_short_scripts(self):
         slow = "for i = 1, ARGV[1] do end return redis.call('INCR', KEYS[1])"
         done = threading.Event()
 
@@ -154,13 +155,13 @@ class AtomicQueuesTest(unittest.TestCase):
         disturber = threading.Thread(target=disturb)
         disturber.start()
         try:
-            for loops in (50_000, 1_000_000):  # within what a claim holds, and beyond
+            for loops in (50_000, 1_000_000):  # Try a short and a long running time.
                 self.assertEqual(len(execute(self.mine, *[("EVAL", slow, 1, "n", loops)] * 100)), 100)
         finally:
             done.set()
             disturber.join()
 
-    def test_copies_are_asked_once_all_is_written(self):
+    def test_replicas_are_queried_after_commit(self):
         for beside in (("GET", "j"), ("EVAL", "return 1", 1, "j")):
             self.mine.delete("j")
             _, _, (_, local), explained = execute(self.mine, ("DPUT", "j", "", "v", "W", 3), beside,
@@ -168,7 +169,7 @@ class AtomicQueuesTest(unittest.TestCase):
             self.assertEqual(local, [b"v"])
             self.assertEqual(explained[-2:], [b"agree", 1])
 
-    def test_the_highest_quorum_of_a_queue_holds_for_all_of_it(self):
+    def test_a_transaction_uses_its_highest_quorum(self):
         self.addCleanup(self.cluster.start)
         self.cluster.nodes[2].kill()
         wait_until(lambda: self.mine.info("all")["members_up"] == 2, 30, "the node is taken for down")

@@ -44,7 +44,7 @@ class BackupTest(unittest.TestCase):
         return [{row[i].decode(): row[i + 1].decode() for i in range(0, len(row), 2)}
                 for row in reply]
 
-    def test_a_cluster_restored_holds_what_was_acknowledged_before(self):
+    def test_a_restored_cluster_has_all_acknowledged_writes(self):
         nodes = self.start(3)
         before = {f"k{number}": b"before-%d" % number for number in range(KEYS)}
         write(client_of(nodes[0]), before)
@@ -150,12 +150,12 @@ class BackupTest(unittest.TestCase):
         self.cluster.start()
         self.assertEqual(read(client_of(node), ["k"]), {"k": b"second"})
 
-    def test_names_and_engines_that_cannot(self):
+    def test_invalid_names_and_unsupported_engines_are_rejected(self):
         node = self.start(1, {"storage-engine": "memory", "durability": "none"})[0]
         for command in ("SAVE", "BGSAVE"):
-            with self.assertRaisesRegex(redis.ResponseError, "'memory' has no checkpoints"):
+            with self.assertRaisesRegex(redis.ResponseError, "'memory' does not support checkpoints"):
                 client_of(node).execute_command(command)
-        self.assertIn("no checkpoints", self.backup(node, "b")[0]["result"])
+        self.assertIn("does not support checkpoints", self.backup(node, "b")[0]["result"])
         for name in ("", "a/b", "..", "x" * 65):
             with self.assertRaisesRegex(redis.ResponseError, "name"):
                 self.backup(node, name)

@@ -1,4 +1,4 @@
-"""A queue keeps nothing of the jobs that went through it (tests/endure/churn.py)."""
+"""Tests that completed queue jobs leave no data behind (see tests/endure/churn.py)."""
 
 import unittest
 
@@ -6,7 +6,7 @@ from endure.churn import churn, footprint, footprint_at_rest
 from harness.cluster import Cluster
 
 JOBS = 1_000_000
-BYTES_A_JOB_MAX = 8  # less than the name of one would take
+BYTES_A_JOB_MAX = 8  # This is less than the size of a job's name.
 
 
 class ChurnTest(unittest.TestCase):

@@ -1,5 +1,6 @@
-"""Client libraries as their users know them, by one small program each (tests/e2e/clients). The page
-of clients shows parts of those programs."""
+"""Tests each client library with a small program from tests/e2e/clients. The client documentation
+quotes these programs.
+"""
 
 import os
 import pathlib
@@ -27,7 +28,7 @@ class ClientLibrariesTest(unittest.TestCase):
         cls.addClassCleanup(cls.cluster.destroy)
 
     def setUp(self):
-        self.cluster.start()  # with the node that the test before killed
+        self.cluster.start()  # Restart the node that the previous test killed.
         redis.Redis(port=self.cluster.ports[0]).flushall()
 
     def need(self, package, *command):
@@ -124,7 +125,7 @@ class ClientLibrariesTest(unittest.TestCase):
 
 
 class ClientLibrariesPageTest(unittest.TestCase):
-    def test_shows_what_the_programs_run(self):
+    def test_documentation_matches_the_client_programs(self):
         shown = re.findall(r"^```\w+\n(.*?)\n```$", PAGE.read_text(), re.DOTALL | re.MULTILINE)
         programs = [path for path in sorted(HERE.iterdir()) if path.suffix != ".json"]
         self.assertCountEqual(shown, [self.part_for_the_page(path) for path in programs])

@@ -30,12 +30,12 @@ class ClocksTest(unittest.TestCase):
         self.clients = [redis.Redis(port=port) for port in self.cluster.ports]
 
     def set_clock(self, ahead_s):
-        """Of the first node."""
+        """Sets the first node's wall clock."""
         aside = self.setting.with_suffix(".new")
         aside.write_text(f"{ahead_s:+d}\n")
         aside.replace(self.setting)
 
-    def test_a_lock_lasts_its_time_where_two_members_disagree(self):
+    def test_a_lock_keeps_its_ttl_when_two_clocks_disagree(self):
         self.start(2, ahead_s=2)
         fast, slow = self.clients
         wait_until(lambda: all(client.info("kindred")["clock_error_ms"] > 1500 for client in self.clients), 30,
@@ -48,12 +48,14 @@ class ClocksTest(unittest.TestCase):
         self.assertGreater(time.monotonic() - began, 3)
         self.assertIn("clocks disagree", self.cluster.nodes[0].log())
 
-    def test_lifetimes_set_just_after_a_start_with_a_wrong_clock_are_right(self):
+    def test_ttls_are_correct_after_starting_with_a_wrong_clock(self):
         self.start(3, ahead_s=0)
         node, keys = self.cluster.nodes[0], [f"key:{number}" for number in range(30)]
 
         def sets_all():
-            """Asks without a pause for a while, so as to be the first whom the node serves."""
+            """Sends requests continuously for a while, to reach the node as soon as it starts
+            serving.
+            """
             for _ in range(100):
                 with contextlib.suppress(redis.RedisError):
                     pipeline = redis.Redis(port=node.port).pipeline(transaction=False)
@@ -71,7 +73,7 @@ class ClocksTest(unittest.TestCase):
                 self.assertAlmostEqual(self.clients[1].ttl(key), 600, delta=60)
             self.cluster.settle()
 
-    def test_locks_and_lifetimes_stay_as_they_are(self):
+    def test_clock_changes_do_not_affect_locks_or_ttls(self):
         self.start(3, ahead_s=0)
         first = self.clients[0]
         locks = [f"lock:{number}" for number in range(30)]  # some are served by each node

@@ -1,4 +1,4 @@
-"""Hashes, sets, sorted sets and HyperLogLogs on real nodes: both sides of a cut change them, and a node dies meanwhile."""
+"""Tests hashes, sets, sorted sets and HyperLogLogs during network partitions and node failures."""
 
 import unittest
 
@@ -23,14 +23,15 @@ class CollectionsTest(unittest.TestCase):
         return redis.Redis(port=node.port, decode_responses=True, socket_timeout=30)
 
     def wait_for_side(self, nodes):
-        """Any of them may have to serve a request."""
+        """Waits for every node on one side, since any of them may serve a request."""
         for node in nodes:
             self.cluster.wait_for_members(node, len(nodes))
 
     @staticmethod
     def change(client, side, removed):
-        """Adds to all keys and writes over, which always goes on; removes where one of a key's nodes
-        is in reach, so that there is something to be seen. Returns the keys where it was removed."""
+        """Adds and overwrites elements in all keys, and removes elements if a replica is reachable.
+        Returns the keys with removals.
+        """
         gone = set()
         for number in range(KEYS):
             client.hset(f"hash:{number}", mapping={side: "1", "both": side})
@@ -47,8 +48,8 @@ class CollectionsTest(unittest.TestCase):
                         raise
         return gone
 
-    def test_both_sides_of_a_cut_keep_what_they_did(self):
-        """Nodes that are halted hear nothing of the others: first some, then those that were left."""
+    def test_writes_on_both_sides_of_a_network_partition_survive(self):
+        """Simulate a network partition by pausing one group of nodes and then the other."""
         cluster = self.start(5)
         first, second = cluster.nodes[:3], cluster.nodes[3:]
         client = self.client(first[0])

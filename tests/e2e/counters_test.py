@@ -11,7 +11,7 @@ ENDURE = pathlib.Path(__file__).resolve().parent.parent / "endure" / "run.py"
 
 class CountersTest(unittest.TestCase):
     def test_while_nodes_are_restarted_killed_and_halted(self):
-        # Without a rate nothing is judged that depends on the machine's speed.
+        # Without a target rate, no check depends on the machine's speed.
         done = subprocess.run([sys.executable, ENDURE, "counters", "--minutes", "0.6", "--rate", "0"],
                               capture_output=True, text=True, timeout=300)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -1,4 +1,4 @@
-"""A few rounds of tests/endure/crashes.py: kills, cuts of power and damaged logs under load."""
+"""Runs a few rounds of tests/endure/crashes.py: kills, power failures and log corruption."""
 
 import collections
 import unittest
@@ -11,7 +11,8 @@ from harness.disk import ShimmedDisk
 from harness.wait import wait_until
 
 SEED = 1
-LARGE_BUFFER = (64 << 20,)  # never handed over within a round, so there is a log to damage
+# This buffer is never flushed within a round, so a log remains to be corrupted.
+LARGE_BUFFER = (64 << 20,)
 
 
 def findings(rounds, harm, **options):
@@ -29,11 +30,11 @@ class CrashRoundsTest(unittest.TestCase):
         self.check(1, "kill-one")
         self.check(1, "kill-all")
 
-    def test_cuts_of_power(self):
+    def test_power_failures(self):
         self.check(1, "power-one")
         self.check(2, "power-all")
 
-    def test_the_rounds_do_find_what_async_loses(self):
+    def test_losses_with_async_durability_are_detected(self):
         found, _ = findings(1, "power-all", durability="async", buffer_bytes=LARGE_BUFFER)
         self.assertIn("copies", [finding.promise for finding in found])
 
@@ -49,7 +50,7 @@ class CrashRoundsTest(unittest.TestCase):
     def test_a_log_that_is_cut_short(self):
         self.check(1, "cut", buffer_bytes=LARGE_BUFFER)
 
-    def test_a_write_that_lies_in_two_logs_outlives_a_cut_of_power(self):
+    def test_a_write_spanning_two_logs_survives_a_power_failure(self):
         """The elements of the hash fill the buffer, and its head goes into the next log."""
         fields = 40_000
         cluster = Cluster(1, {"workers": 1, "request-timeout-ms": 10000,
@@ -65,8 +66,10 @@ class CrashRoundsTest(unittest.TestCase):
         cluster.start()
         self.assertEqual(ask(node, ("HLEN", "h")), [fields])
 
-    def test_a_log_that_nobody_waits_for_is_synced_with_its_hand_over(self):
-        """Else a start could replay its beginning over what the engine has of its end."""
+    def test_an_async_log_is_synced_when_its_buffer_is_flushed(self):
+        """Without the sync, recovery could replay the start of the log over newer data in the
+        engine.
+        """
         cluster = Cluster(1, {"workers": 1, "durability": "async", "request-timeout-ms": 10000,
                               "storage-engine-setting": ("buffer-bytes", 4096)})
         self.addCleanup(cluster.destroy)
@@ -80,7 +83,7 @@ class CrashRoundsTest(unittest.TestCase):
         wait_until(lambda: not log.exists(), 30, "it is handed over")
         self.assertTrue(disk.was_synced(log))
 
-    def test_without_the_buffer_a_node_has_what_was_in_its_log(self):
+    def test_the_log_is_recovered_with_the_buffer_disabled(self):
         with Cluster(1, {"request-timeout-ms": 10000}) as cluster:
             node, = cluster.nodes
             for number, settings in enumerate((["--storage-engine-setting", "buffer-bytes", "0"], [])):

@@ -19,7 +19,7 @@ from harness.wait import wait_until
 CUT_S = float(os.environ.get("KINDRED_CUT_S", 8))
 HEALED_WITHIN_S = 30
 SIZES = {f"{kind}:{number}": 3000 if number < 3 else 20 for number in range(20) for kind in ("hash", "set")}
-# What the two halves do to an element from before the cut: one element a round.
+# Each pair gives the two sides' operations on an existing element. Each round uses one element.
 FATES = [("remove", "add"), ("add", "remove"), ("remove", None), (None, "remove"), ("add", "add"),
          ("remove", "remove"), (None, None)]
 
@@ -82,11 +82,13 @@ class Half:
 
 
 def may_hold(halves, key, name):
-    """Whose writes of that element may show at the end; None: nobody's."""
+    """Returns the writers whose value the element may finally hold. None means that it may be
+    absent.
+    """
     def who(outcome):
         return {half.name for half in halves if half.did[key].get(name) == outcome}
 
-    if who("added"):  # no removal of the other half saw that
+    if who("added"):  # A concurrent add wins over the other side's removal.
         return who("added") | who("maybe added")
     if who("removed"):
         return {None} | who("maybe added")
@@ -115,7 +117,7 @@ class CutTest(unittest.TestCase):
         self.cluster.heal()
         healed = time.monotonic()
         self.cluster.settle()
-        # Owners may agree while what the other half wrote is still with those that stood in for them.
+        # The replicas can agree while fallback nodes still hold the other side's writes as hints.
         wait_until(lambda: self.no_hint_waits() and self.all_copies_agree(),
                    healed + HEALED_WITHIN_S - time.monotonic(), "all copies are equal")
         print(f"all copies equal after {time.monotonic() - healed:.1f} s")
@@ -135,7 +137,7 @@ class CutTest(unittest.TestCase):
         return all(client_of(node).info("replication")["hints_pending"] == 0 for node in self.cluster.nodes)
 
     def all_copies_agree(self):
-        """DEXPLAIN repairs nothing."""
+        """Compares the replicas with DEXPLAIN, which does not trigger read repair."""
         reports = (redis_cli(self.cluster.ports[0], "DEXPLAIN", key) for key in SIZES)
         return all(report.endswith("agree\n1") and report.count("\ndigest\n") == 3 for report in reports)
 

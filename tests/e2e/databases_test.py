@@ -16,13 +16,13 @@ class DatabasesTest(unittest.TestCase):
         return redis.Redis(port=self.cluster.ports[node], db=database, decode_responses=True)
 
     def wait_for_sizes(self, sizes):
-        """Also the third copies have them."""
+        """Waits until all replicas have the expected numbers of keys."""
         wait_until(lambda: all({int(name[2:]): told["keys"] for name, told in self.client(node, 0).info("keyspace").items()}
                                == sizes for node in range(3)), 30, f"all nodes hold {sizes}")
         for database in range(16):
             self.assertEqual(self.client(database % 3, database).dbsize(), sizes.get(database, 0))
 
-    def test_two_swaps_at_once_are_both_made(self):
+    def test_concurrent_swaps_both_take_effect(self):
         client = self.client(0, 0)
         client.set("k", "v")
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -30,7 +30,7 @@ class DatabasesTest(unittest.TestCase):
                 list(pool.map(client.swapdb, (0, 0), (1, 1)))
                 self.assertEqual(client.get("k"), "v")
 
-    def test_each_has_its_own_keys_over_flushes_and_restarts(self):
+    def test_databases_stay_separate_across_flushes_and_restarts(self):
         for database in (0, 1, 15):
             self.client(0, database).mset({f"k{number}": database for number in range(10 + database)})
         self.wait_for_sizes({0: 10, 1: 11, 15: 25})
@@ -49,7 +49,7 @@ class DatabasesTest(unittest.TestCase):
         self.client(2, 3).flushall()
         self.wait_for_sizes({})
 
-    def test_transactions_and_scripts_may_choose_others(self):
+    def test_transactions_and_scripts_can_select_databases(self):
         client = self.client(0, 1)
         with client.pipeline() as queue:
             queue.set("k", "one").execute_command("SELECT", 2).set("k", "two").copy("k", "k", 3)
@@ -65,7 +65,7 @@ class DatabasesTest(unittest.TestCase):
             watched.multi()
             self.assertEqual(watched.append("k", "!").execute(), [4])
 
-    def test_who_waits_is_served_by_its_own_database(self):
+    def test_blocked_clients_are_served_from_their_own_database(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             popped = pool.submit(self.client(0, 1).blpop, "jobs", 30)
             wait_until(lambda: self.client(0, 0).info("clients")["blocked_clients"], 10, "it waits")
@@ -74,7 +74,7 @@ class DatabasesTest(unittest.TestCase):
             self.client(2, 0).swapdb(1, 2)
             self.assertEqual(popped.result(), ("jobs", "of 2"))
 
-    def test_keyspaces_and_contexts_are_a_databases_own(self):
+    def test_keyspaces_and_contexts_are_per_database(self):
         first, second = self.client(0, 0), self.client(0, 1)
         second.execute_command("KEYSPACE", "SET", "k*", "TTL", 100_000, "N", 2)
         self.assertEqual(first.execute_command("KEYSPACE", "LIST"), [])

@@ -24,7 +24,8 @@ class DifferentialTest(unittest.TestCase):
         for seed, resp in ((1, 2), (2, 3)):
             ours = Server(self.cluster.ports[seed], resp)
             theirs = Server(self.redis_port, resp)
-            # What another node has just done to a library is done, so these go to one node.
+            # Use one node, because repeating another node's recent library change succeeds instead
+            # of failing.
             first = Server(self.cluster.ports[0], resp)
             for server in (ours, theirs, first):
                 self.addCleanup(server.close)
@@ -45,7 +46,7 @@ class DifferentialTest(unittest.TestCase):
             self.addCleanup(server.close)
         self.assertEqual(ours.ask(commands), theirs.ask(commands))
 
-    def test_random_commands_run_as_one_after_watch(self):
+    def test_random_transactions_after_watch_match_redis(self):
         servers = [Server(port, 2) for port in (self.cluster.ports[0], self.redis_port)]
         for server in servers:
             self.addCleanup(server.close)

@@ -1,5 +1,6 @@
-"""Disks that are full, read-only, failing or damaged: errors, nothing wrong, and back by itself.
-(Gone ones: anti_entropy_test.py.)"""
+"""Tests errors and automatic recovery with full, read-only, failing and corrupt disks.
+anti_entropy_test.py covers lost disks.
+"""
 
 import random
 import threading
@@ -59,7 +60,7 @@ class DisksTest(unittest.TestCase):
         self.assertEqual(wrong[:3], [], f"{len(wrong)} of {len(keys)} at {node.name}")
 
     def wait_equal(self, node, wanted, timeout_s):
-        """Until the node's own copies hold all that."""
+        """Waits until the node's local replicas hold the expected data."""
         keys = list(wanted)
 
         def is_equal():
@@ -110,22 +111,22 @@ class TroubleTest(DisksTest):
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
 
     @unittest.skipUnless(may_mount(), "mounting a small file system takes root")
-    def test_a_value_that_no_disk_has_room_for_is_refused_alone(self):
+    def test_only_the_value_that_fits_no_disk_is_rejected(self):
         nodes = self.make(4)
         for node in nodes:
             self.addCleanup(SmallDisk(node.data, 64).unmount)
         self.cluster.start()
-        for node in nodes:  # one of them passes it on
+        for node in nodes:  # One of the nodes forwards the write.
             with self.assertRaisesRegex(redis.ResponseError, "no space left for a value this large.*'dir'"):
                 client_of(node).set("k", b"v" * (80 << 20))
             self.assertTrue(sets(node, "small", "v"))
         self.assertIsNone(client_of(nodes[0]).get("k"))
-        self.assertEqual([node for node in nodes if "takes no writes" in node.log()], [])
+        self.assertEqual([node for node in nodes if "is rejecting writes" in node.log()], [])
         self.assertTrue(sets(nodes[0], "k", b"v" * (8 << 20)))
         self.assertEqual(self.cluster.stop(), [0] * 4)
 
     def check_lone_node(self, state, text):
-        """A node with nobody to pass writes to."""
+        """Checks a single node, which cannot forward writes."""
         node = self.make(1)[0]
         disk = ShimmedDisk(node)
         self.cluster.start()
@@ -182,7 +183,7 @@ class TroubleTest(DisksTest):
         self.wait_equal(nodes[2], acknowledged, 30)
 
 
-    def test_less_durability_set_while_running_is_remembered(self):
+    def test_lowering_durability_at_runtime_is_recorded(self):
         node, = self.make(1)
         disk = ShimmedDisk(node)
         self.cluster.start()
@@ -198,7 +199,7 @@ class TroubleTest(DisksTest):
         disk.turn("read-only")
         self.write_until(node, "a", 100, lambda errors, _: len(errors) > 5)
         disk.turn("sound")
-        wait_until(lambda: "starting again" in node.log(), 30, "the node starts anew")
+        wait_until(lambda: "restarting the node" in node.log(), 30, "the node starts anew")
         node.wait_ready()
         wait_until(lambda: sets(node, "b", "1"), 30, "it takes writes again")
         self.assertEqual(node.stop(), 0)
@@ -268,7 +269,7 @@ class StartTest(DisksTest):
 
 
 class SmallFilesTest(DisksTest):
-    """What a node keeps beside its engine's data: the unit tests flip each byte."""
+    """Tests corruption of the metadata files. The unit tests cover every byte position."""
 
     def flip(self, path, place):
         content = bytearray(path.read_bytes())
@@ -295,12 +296,12 @@ class SmallFilesTest(DisksTest):
                     self.assertEqual(node.wait_end(), 1)
                     told = [line for line in node.log().splitlines() if str(path) in line]
                     self.assertEqual(len(told), 1, node.log())
-                    self.assertIn("start the node with an empty one", told[0])
+                    self.assertIn("start with an empty one", told[0])
                     path.write_bytes(sound)
                     node.start()
                     node.wait_ready()
 
-    def test_scripts_and_functions_that_are_emptied_or_cut_are_told_with_advice(self):
+    def test_truncated_script_and_function_files_are_reported_with_advice(self):
         node, = self.make(1)
         self.cluster.start()
         client_of(node).script_load("return 1")
@@ -329,8 +330,9 @@ class SmallFilesTest(DisksTest):
 
 class PowerLossTest(DisksTest):
     def write_and_lose_power(self, node_count, durability, writes, then=None):
-        """Kills all nodes under load, with what they had not synced. What was acknowledged, and how
-        many bytes went. `then`: the durability from the start of the load on."""
+        """Kills all nodes under load and discards unsynced data. Returns the acknowledged writes
+        and the bytes discarded. `then` is the durability to set when the load starts.
+        """
         nodes = self.make(node_count, {"durability": durability})
         disks = [ShimmedDisk(node) for node in nodes]
         self.cluster.start()
@@ -382,7 +384,7 @@ class DamageTest(DisksTest):
         return sorted(path for pattern in patterns for path in folder.glob(pattern))
 
     def damage_and_restart(self, node, files, flips, share=1):
-        """share: of a file, from its beginning, in which a bit is flipped."""
+        """Flips a bit within the leading fraction `share` of a file and restarts the node."""
         self.assertEqual(node.stop(), 0)
         for path in random.choices(files(), k=flips):
             content = bytearray(path.read_bytes())
@@ -393,7 +395,9 @@ class DamageTest(DisksTest):
         wait_until(lambda: self.has_read_all(node), 60, "all that it holds has been read")
 
     def has_read_all(self, node):
-        """After a clean stop that takes a while, and the node starts anew where it finds damage."""
+        """Returns whether the node has checked all its data. After a clean stop this takes a while,
+        and corruption causes a restart.
+        """
         try:
             figures = info(node, "antientropy")
             is_serving = info(node, "persistence")["loading"] == 0
@@ -410,7 +414,7 @@ class DamageTest(DisksTest):
         self.assertEqual(set(in_batches(nodes[0], [("SET", *item) for item in wanted.items()])),
                          {True})
         victim = nodes[1]
-        # Among the records: behind them lie a filter and padding, whose damage loses nothing.
+        # Corrupt the records. Damage to the filter and padding after them would lose no data.
         self.damage_and_restart(
             victim, lambda: [max(self.data_files(victim, "*.sst"), key=lambda path: path.stat().st_size)],
             flips=1, share=0.5)
@@ -422,7 +426,7 @@ class DamageTest(DisksTest):
         collections.assert_read_through(victim)
         self.check_healed(victim, wanted)
 
-    def test_a_damaged_log_is_not_taken_for_its_end(self):
+    def test_log_corruption_is_not_mistaken_for_the_end_of_the_log(self):
         nodes = self.make(3, {"anti-entropy-interval-ms": 0})
         self.cluster.start()
         wanted = {f"k{number}": random.randbytes(200) for number in range(1000)}
@@ -436,10 +440,10 @@ class DamageTest(DisksTest):
         victim.start()
         victim.wait_ready()
         self.assertIn("Damaged files", victim.log())
-        self.assertIn("may be deleted once this node's copies are filled", victim.log())
+        self.assertIn("may be deleted once this node's replicas are bootstrapped", victim.log())
         self.wait_equal(victim, wanted, 60)
 
-    def test_a_copy_that_lost_a_record_fills_though_the_node_record_does_not_say_so(self):
+    def test_a_replica_that_lost_a_record_bootstraps_despite_a_stale_node_record(self):
         """As after a crash between the two writes. LMDB has no checksums, so only the record is damaged."""
         *others, victim = self.make(3, {"storage-engine": "lmdb"})
         self.cluster.start()
@@ -466,7 +470,7 @@ class DamageTest(DisksTest):
         self.wait_equal(victim, wanted, 60)
         wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copy is whole")
 
-    def test_collections_with_a_damaged_element_are_set_aside_and_come_back(self):
+    def test_corrupt_collections_are_quarantined_and_restored(self):
         *others, victim = self.make(3, {"storage-engine": "lmdb"})
         self.cluster.start()
         collections = KnownCollections(victim)

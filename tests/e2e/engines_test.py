@@ -12,7 +12,7 @@ from harness.wait import wait_until
 
 class EnginesTest(unittest.TestCase):
     def serve_and_restart(self, directives):
-        """One node serves every way to its engine, and again after a stop and after a kill."""
+        """Exercises all engine operations on one node, also after a clean stop and after a kill."""
         with Cluster(1, directives) as cluster:
             client = redis.Redis(port=cluster.ports[0])
             values = {f"key-{number}": f"{number}".encode() for number in range(500)}
@@ -43,7 +43,7 @@ class EnginesTest(unittest.TestCase):
             client.execute_command("DDEL", "versioned", context)
             self.assertEqual(client.execute_command("DGET", "versioned")[1], [b"one"])
 
-    def test_lmdb_serves_and_keeps(self):
+    def test_lmdb_serves_and_persists_data(self):
         self.serve_and_restart({"storage-engine": "lmdb"})
 
     def test_lmdb_syncs_where_it_is_asked_to(self):
@@ -64,7 +64,7 @@ class EnginesTest(unittest.TestCase):
         wait_until(socket.exists, 20, "the Redis server listens")
         return {"storage-engine": "redis", "storage-engine-setting": ("url", f"unix://{socket}")}
 
-    def test_redis_serves_and_keeps(self):
+    def test_redis_engine_serves_and_persists_data(self):
         self.serve_and_restart(self.with_redis())
 
     def test_redis_promises_no_sync(self):

@@ -26,7 +26,9 @@ class EventsTest(unittest.TestCase):
         return listener
 
     def heard(self, listeners, after_ms=300):
-        """Of each the (database, event, key) so far, up to the end of a key that lives so long."""
+        """Returns each listener's (database, event, key) tuples, up to the expiry of a marker key
+        with a TTL of `after_ms`.
+        """
         mark = f"mark:{next(self.marks)}"
         self.clients[0].set(mark, "", px=after_ms)
         return [[(int(channel[11:].partition("_")[0]), channel.partition(":")[2], key)
@@ -34,7 +36,7 @@ class EventsTest(unittest.TestCase):
                  if not key.startswith("mark:")] for listener in listeners]
 
     def write(self, clients, name):
-        """The events that it is to come to."""
+        """Writes keys and returns the expected events."""
         events = []
         for number, client in zip(range(90), itertools.cycle(clients)):
             client.set(f"{name}:{number}", "v", px=400)
@@ -44,14 +46,14 @@ class EventsTest(unittest.TestCase):
         return events
 
     def assert_each_heard(self, listeners, events, after_ms=1000):
-        # Events of different keys have no order: the first mark's may pass some after a stall.
+        # Events are unordered across keys, so the first marker may overtake some after a stall.
         heard = self.heard(listeners, after_ms=after_ms)
         if any(len(some) < len(events) for some in heard):
             heard = [some + late for some, late in zip(heard, self.heard(listeners, after_ms=1000))]
         for some in heard:
             self.assertCountEqual(some, events)
 
-    def test_each_is_heard_once_at_each_node_while_one_is_killed_and_started(self):
+    def test_each_event_reaches_each_node_once_across_a_crash(self):
         self.start("EA")
         self.assert_each_heard(self.listeners, self.write(self.clients, "before"))
         events = self.write(self.clients[:2], "dying")  # many of these expire as the node goes
@@ -97,7 +99,7 @@ class EventsTest(unittest.TestCase):
         self.assertEqual([event for _, event, _ in self.heard(self.listeners[2:])[0]],
                          ["keymiss", "new", "set", "incrby", "new", "sadd", "srem", "del"])
 
-    def test_for_cluster_clients_the_nodes_parts_add_up(self):
+    def test_per_node_events_add_up_for_cluster_clients(self):
         self.start("EA", {"pubsub-scope": "node"})
         events = collections.Counter((f"__keyevent@0__:{event}", key) for _, event, key in self.write(self.clients, "k"))
         heard = collections.Counter()

@@ -25,7 +25,7 @@ class ExamplesTest(unittest.TestCase):
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def last_line_with_a_kill(self, path):
-        """Of an example that tells its rounds, in the middle of which a node dies."""
+        """Runs an example, kills a node midway and returns the last line of output."""
         with self.start(path, "--rounds", str(ROUNDS)) as example:
             lines = []
             for line in example.stdout:
@@ -44,7 +44,7 @@ class ExamplesTest(unittest.TestCase):
         self.assertEqual(self.last_line_with_a_kill("versions/merged_cart.py"),
                          f"{ROUNDS} rounds, two versions seen in {ROUNDS}, no item lost")
 
-    def test_job_queue_loses_nothing_with_a_worker_and_a_node(self):
+    def test_job_queue_survives_worker_and_node_failures(self):
         self.assertRegex(self.last_line_with_a_kill("jobs/jobs.py"),
                          rf"^{ROUNDS} jobs, all done, [1-9]\d* taken back from a dead worker$")
 
@@ -75,7 +75,7 @@ class ExamplesTest(unittest.TestCase):
         self.assertTrue(sessions.save(token, theme="dark"))
         self.assertEqual(client.hgetall(f"session:{token}"), {"user": "grace", "theme": "dark"})
         client.pexpire(f"session:{token}", 1)
-        # Not by loading it, which would renew it.
+        # Loading the session would renew it, so use EXISTS.
         wait_until(lambda: not client.exists(f"session:{token}"), 5, "the session has ended")
         self.assertIsNone(sessions.load(token))
         self.assertFalse(sessions.save(token, theme="light"))

@@ -32,7 +32,7 @@ class FieldVersionsTest(unittest.TestCase):
     def versions(self, key, field):
         return self.ask("DGET", key, "FIELD", field)[1]
 
-    def test_a_collection_shows_its_count_and_goes_by_its_context(self):
+    def test_a_collection_reports_its_size_and_is_deleted_by_context(self):
         for command, size in itertools.product(("HSET", "SADD", "ZADD", "RPUSH"), SIZES):
             key = self.made(command, size)
             for _ in range(3):
@@ -79,7 +79,7 @@ class FieldVersionsTest(unittest.TestCase):
             self.ask("DDEL", key, context, "FIELD", "new")
             self.assertEqual(self.ask("SCARD", key), size)
 
-    def test_a_missing_key_becomes_a_hash_and_goes_with_its_last_field(self):
+    def test_a_hash_is_created_by_its_first_field_and_deleted_with_its_last(self):
         self.assertEqual(self.ask("DGET", "new", "FIELD", "f"), ["", []])
         context = self.ask("DPUT", "new", "", "v", "FIELD", "f")
         self.assertEqual(self.ask("HGETALL", "new"), {"f": "v"})
@@ -87,7 +87,7 @@ class FieldVersionsTest(unittest.TestCase):
         self.assertEqual(self.ask("EXISTS", "new"), 0)
         self.assertNotEqual(self.ask("DGET", "new", "FIELD", "f")[0], "")
 
-    def test_a_field_has_the_time_of_its_key(self):
+    def test_a_field_shares_the_expiry_of_its_key(self):
         for size in SIZES:
             key = self.made("HSET", size)
             self.ask("EXPIRE", key, 1000)
@@ -96,7 +96,7 @@ class FieldVersionsTest(unittest.TestCase):
                 self.assertEqual((value, quorum), (shown, "strict"))
                 self.assertRegex(dot, "^[0-9a-f]{16}@[0-9]+$")
                 self.assertGreater(left_ms, 900_000)
-            with self.assertRaisesRegex(redis.ResponseError, "no time of its own"):
+            with self.assertRaisesRegex(redis.ResponseError, "its own expiry time"):
                 self.ask("DPUT", key, "", "v", "FIELD", "f0", "EX", 10)
 
     def test_a_field_has_max_siblings_at_most(self):

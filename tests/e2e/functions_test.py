@@ -187,7 +187,7 @@ class FunctionsTest(unittest.TestCase):
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
 
     def tells(self, client, function, value):
-        """Waits until the function answers that; None: until there is none."""
+        """Waits until the function returns the expected value or, for None, no longer exists."""
         def does():
             try:
                 return client.fcall(function, 0) == value
@@ -202,7 +202,7 @@ class FunctionsTest(unittest.TestCase):
             return sorted(entry[1].decode() for entry in client.function_list())
         return None
 
-    def test_known_at_every_node_and_over_restarts(self):
+    def test_libraries_reach_every_node_and_survive_restarts(self):
         first, second, third = self.clients
         first.function_load(returning("known", "known", "one"))
         for client in (second, third):
@@ -245,11 +245,12 @@ class FunctionsTest(unittest.TestCase):
         self.tells(third, "gone", None)
         self.tells(first, "gone", None)
 
-    def test_concurrent_loads_end_equal(self):
+    def test_concurrent_loads_converge(self):
         def load(number):
             with redis.Redis(port=self.cluster.ports[number % 3]) as client:
                 for turn in range(10):
-                    with contextlib.suppress(redis.ResponseError):  # another one has its function
+                    # Another library may already define the function.
+                    with contextlib.suppress(redis.ResponseError):
                         client.function_load(returning(f"many{turn % 4}", f"many{(turn + number) % 5}",
                                                        number), replace=True)
 
@@ -313,7 +314,7 @@ class FunctionsTest(unittest.TestCase):
 
 
 class JoiningTest(unittest.TestCase):
-    def test_who_joins_has_the_clusters_functions_and_leaves_them_behind(self):
+    def test_a_node_gains_functions_on_joining_and_drops_them_on_leaving(self):
         with Cluster(1) as left, Cluster(1) as found:
             first, second = (redis.Redis(port=cluster.ports[0]) for cluster in (left, found))
             first.function_load(returning("first", "f", 1))

@@ -44,7 +44,7 @@ class HandoffTest(unittest.TestCase):
         return f"members_up:{up}" in redis_cli(node.port, "INFO", "kindred").splitlines()
 
     def local_values(self, node, keys):
-        """Values in the node's own copies; None where it holds no copy of the key."""
+        """Returns the node's local values, with None for keys that it does not replicate."""
         replies = self.in_batches(node, [("DGET", key, "LOCAL") for key in keys])
         return [None if isinstance(reply, redis.ResponseError) else reply[1] for reply in replies]
 
@@ -54,7 +54,7 @@ class HandoffTest(unittest.TestCase):
         return {row[b"node"].decode() for row in rows if row[b"role"] == b"primary"}
 
     def ring_hints(self, node):
-        """How many hints the node keeps for whom."""
+        """Returns the node's hint counts by destination."""
         rows = redis.Redis(port=node.port).execute_command("RING", "HINTS")
         rows = [dict(zip(row[::2], row[1::2])) for row in rows]
         self.assertTrue(all(row[b"bytes"] > 0 and row[b"state"] == b"down" for row in rows), rows)
@@ -65,7 +65,7 @@ class HandoffTest(unittest.TestCase):
         self.assertEqual(count["stored"], count["delivered"] + count["superseded"]
                          + count["expired"] + count["pending"], node.name)
 
-    def test_all_that_was_written_meanwhile_is_brought_to_the_node(self):
+    def test_hints_deliver_all_missed_writes(self):
         *others, absent = self.cluster.nodes
         changed = [KnownCollections(absent, prefix=f"changed:{number}:") for number in range(3)]
         for collections in changed:
@@ -113,7 +113,7 @@ class HandoffTest(unittest.TestCase):
         for node in self.cluster.nodes:
             self.assert_conserved(node)
 
-    def test_a_key_whose_owners_are_all_down_is_written_and_read_and_comes_home(self):
+    def test_fallback_nodes_serve_a_key_and_hand_it_back_to_its_replicas(self):
         key = "wanted"
         names = self.owners_of(key)
         owners = [node for node in self.cluster.nodes if node.name in names]

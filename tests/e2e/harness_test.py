@@ -1,4 +1,4 @@
-"""What the other tests rely on."""
+"""Tests the test harness."""
 
 import pathlib
 import subprocess
@@ -17,5 +17,5 @@ class HarnessTest(unittest.TestCase):
                                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         return int(taker.stdout.readline())
 
-    def test_a_port_is_one_process_s_own_though_nobody_listens_there(self):
+    def test_ports_are_reserved_across_processes_without_a_listener(self):
         self.assertNotEqual(self.take_a_port(), self.take_a_port())

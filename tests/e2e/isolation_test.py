@@ -69,11 +69,11 @@ class IsolationTest(unittest.TestCase):
                   ("INCR", "{t}w"), ("EXPIRE", "{t}w", 100))
         self.assertEqual(self.ask("DGET", "{t}w")[1], [b"a", b"b"])
 
-    def test_commands_that_would_wait_answer_at_once(self):
+    def test_blocking_commands_return_immediately(self):
         self.assertEqual(self.exec(("SMOVE", "{t}none", "{t}neither", "a"), ("BLPOP", "{t}none", 0),
                                    ("XREAD", "BLOCK", 0, "STREAMS", "{t}none", 0)), [False, None, []])
 
-    def test_a_watched_key_that_changed_stops_any_queue(self):
+    def test_a_changed_watched_key_aborts_any_transaction(self):
         self.ask("SADD", "{t}from", "a")
         for words in (("SMOVE", "{t}from", "{t}to", "a"), ("DPUT", "{t}to", "", "a")):
             with self.clients[0].pipeline() as pipeline, self.assertRaises(redis.WatchError):
@@ -126,21 +126,21 @@ class CrashTest(unittest.TestCase):
     ACCOUNTS = [f"{{bank}}:{number}" for number in range(4)]
 
     def transfer(self, client, number):
-        """Until its node is gone."""
+        """Makes transfers until the client's node dies."""
         with contextlib.suppress(redis.ConnectionError):
             while True:
                 with contextlib.suppress(redis.ResponseError):
                     client.pipeline().decr(self.ACCOUNTS[number % 4]).incr(self.ACCOUNTS[(number + 1) % 4]).execute()
 
     def balances(self, client):
-        """None while a vote is open."""
+        """Returns the balances, or None if they cannot be read yet."""
         with contextlib.suppress(redis.ResponseError), client.pipeline() as pipeline:
             for account in self.ACCOUNTS:
                 pipeline.incrby(account, 0)
             return pipeline.execute()
         return None
 
-    def test_a_transfer_is_made_or_not_when_all_nodes_are_killed(self):
+    def test_transfers_stay_atomic_when_all_nodes_are_killed(self):
         with Cluster(3, {"request-timeout-ms": 10000}) as cluster:
             for _ in range(5):
                 clients = [redis.Redis(port=port) for port in cluster.ports]

@@ -22,7 +22,7 @@ def sibling(node, key, value):
 
 
 class KeyspacesTest(unittest.TestCase):
-    def test_a_keyspace_set_at_one_node_holds_at_all_and_over_restarts(self):
+    def test_keyspaces_reach_every_node_and_survive_restarts(self):
         with Cluster(3, MEMORY) as cluster:
             first, second, third = map(client, cluster.nodes)
             for value in ('["tea"]', '["milk","tea"]'):
@@ -55,7 +55,7 @@ class KeyspacesTest(unittest.TestCase):
                 "KEYSPACE", "DEL", "cart:*", "none"), 1)
             self.assertIsNone(client(cluster.nodes[1]).execute_command("KEYSPACE", "GET", "cart:*"))
 
-    def test_directives_are_what_a_cluster_is_founded_with(self):
+    def test_directives_apply_at_cluster_formation(self):
         directives = {**MEMORY, "keyspace": ("draft:*", "resolver", "siblings", "r", "1")}
         with Cluster(3, directives) as cluster:
             node = client(cluster.nodes[2])
@@ -65,7 +65,7 @@ class KeyspacesTest(unittest.TestCase):
             with self.assertRaisesRegex(redis.ResponseError, "CONFLICT the key has 2 versions"):
                 node.incr("draft:1")
             self.assertEqual(node.incr("other"), 1)
-            with self.assertRaisesRegex(redis.ResponseError, "knows no resolver 'nosuch'"):
+            with self.assertRaisesRegex(redis.ResponseError, "unknown resolver 'nosuch'"):
                 node.execute_command("KEYSPACE", "SET", "a*", "RESOLVER", "nosuch")
 
     def test_an_unknown_resolver_stops_the_start(self):
@@ -112,7 +112,9 @@ def owners_of(node, key):
 
 
 def set_while_n_falls(node, key, value):
-    """Its outcome is unknown if the node gives up its copy just then (docs/keyspaces.md)."""
+    """Writes while N decreases. The outcome is unknown if the node drops its replica at that moment
+    (docs/keyspaces.md).
+    """
     try:
         node.set(key, value)
     except redis.ResponseError as error:
@@ -130,7 +132,7 @@ class CopiesTest(unittest.TestCase):
         wait_until(lambda: settled(cluster) and len(owners_of(node, key)) == copies, 30,
                    f"{copies} copies of {key}")
 
-    def test_each_pattern_has_as_many_copies_as_it_is_to_have(self):
+    def test_each_pattern_has_its_configured_number_of_replicas(self):
         with Cluster(5, MEMORY) as cluster:
             nodes = [client(node) for node in cluster.nodes]
             patterns = {"one": 1, "two": 2, "all": 5}
@@ -187,7 +189,7 @@ class CopiesTest(unittest.TestCase):
                     self.assertEqual(nodes[number % 4].get(key), str(number))
                     self.assertEqual(copies_of(nodes[2], key), 3)
 
-    def test_what_does_not_go_with_n_is_refused_in_clear_words(self):
+    def test_settings_incompatible_with_n_are_rejected(self):
         with Cluster(3, {**MEMORY, "ring-partitions": 16}) as cluster:
             node = client(cluster.nodes[0])
             for words, error in ((("one:*", "N", 0), "n must be a number from 1 to"),
@@ -234,7 +236,7 @@ class CopiesTest(unittest.TestCase):
                     self.assertEqual(nodes[number % 3].get(f"two:{number}"), str(number))
                 self.assertEqual(nodes[1].dbsize(), 400)
                 for node in nodes:
-                    node.execute_command("RING", "REPAIR")  # for which it needs its trees
+                    node.execute_command("RING", "REPAIR")  # Repair needs the node's Merkle trees.
                 cluster.stop()
                 cluster.start()
                 nodes = [client(node) for node in cluster.nodes]
@@ -246,7 +248,7 @@ class CopiesTest(unittest.TestCase):
 
 
 class UsersOfTheClusterTest(unittest.TestCase):
-    def test_what_acl_says_holds_at_all_nodes_and_over_restarts(self):
+    def test_acl_changes_reach_every_node_and_survive_restarts(self):
         with Cluster(3, MEMORY) as cluster:
             first, second, third = map(client, cluster.nodes)
             self.assertTrue(first.execute_command(
@@ -282,7 +284,7 @@ class UsersOfTheClusterTest(unittest.TestCase):
                 first.execute_command("ACL", "SETUSER", "app", "on")
             self.assertEqual(first.acl_users(), ["default"])
 
-    def test_acl_load_makes_a_nodes_file_the_clusters(self):
+    def test_acl_load_applies_a_local_file_to_the_cluster(self):
         with tempfile.TemporaryDirectory(prefix="kindred-users-") as folder:
             acl_file = pathlib.Path(folder) / "users.acl"
             acl_file.write_text("user default on nopass ~* &* +@all\n")

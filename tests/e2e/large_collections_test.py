@@ -20,7 +20,7 @@ for n = tonumber(ARGV[1]), tonumber(ARGV[2]) do
   redis.call('ZADD', KEYS[2], n, n)
   redis.call('XADD', KEYS[3], n .. '-0', 'n', n)
 end"""
-# Leaves the keys as long as they were.
+# This script leaves the sizes of the collections unchanged.
 WORK = """
 local list, sorted, stream = unpack(KEYS)
 local replies = {}
@@ -59,7 +59,7 @@ class LargeCollectionsTest(CollectionsCase):
             wait_until(lambda: all(len(line.split()) > 8 for port in cluster.ports
                                    for line in redis_cli(port, "CLUSTER", "NODES").splitlines()),
                        30, "every node has slots")
-            # It refuses a cluster of one node by itself.
+            # redis-benchmark rejects a single-node cluster.
             for options in ([], ["-P", "16"], ["--threads", "2"], *([["--cluster"]] if size > 1 else [])):
                 with self.subTest(size=size, options=options):
                     done = subprocess.run(["redis-benchmark", "-p", str(cluster.ports[0]), "-n", "1500", "-q", *options],
@@ -69,8 +69,8 @@ class LargeCollectionsTest(CollectionsCase):
                     self.assertNotRegex(done.stdout, "(?i)error|warning")
                     self.assertRegex(done.stdout, "MSET.*requests per second")
 
-    def test_both_sides_of_a_cut_go_on(self):
-        """Nodes that are halted hear nothing of the others: first some, then those that were left."""
+    def test_both_sides_of_a_network_partition_stay_available(self):
+        """Simulate a network partition by pausing one group of nodes and then the other."""
         cluster = self.start(5)
         keys = range(6)
         names = [str(number) for number in range(300)]
@@ -90,7 +90,7 @@ class LargeCollectionsTest(CollectionsCase):
                 client.hset(f"hash:{key}", name, "new")
                 client.execute_command("DPUT", f"hash:{key}", "", name, "FIELD", "both")
                 client.rpush(f"list:{key}", name)
-                if name == "first":  # it has an owner of every key
+                if name == "first":  # This side has a replica of every key.
                     self.assertEqual(client.hdel(f"hash:{key}", "0"), 1)
         for node in cluster.nodes:
             node.resume()
@@ -129,7 +129,7 @@ class LargeCollectionsTest(CollectionsCase):
         self.assertEqual(client.lmove("{q}", "elsewhere"), "201")
         self.assertEqual(client.lrange("{q}", 0, -1), [*map(str, range(202, LENGTH)), "last"])
 
-    def test_what_was_pushed_outlives_nodes(self):
+    def test_pushed_elements_survive_node_failures(self):
         """Each node is killed once while jobs are pushed at the others."""
         cluster = self.start(3)
         names = [str(number) for number in range(LENGTH)]
@@ -168,7 +168,7 @@ class LargeCollectionsTest(CollectionsCase):
             self.assertEqual(len(jobs), len(set(jobs)))
             self.assertEqual([job for job in jobs if job not in unsure], names + pushed)
 
-    def test_all_of_it_is_there_after_a_restart(self):
+    def test_collections_survive_a_restart(self):
         for engine in ("rocksdb", "lmdb"):
             cluster = self.start(1, {"storage-engine": engine})
             client = self.client(cluster.nodes[0])
@@ -194,11 +194,13 @@ class LargeCollectionsTest(CollectionsCase):
 
 
 class VeryLongTest(CollectionsCase):
-    """What is done to a few of 100,000 elements costs by the few."""
+    """Tests that the cost of an operation on a 100,000-element collection depends only on the
+    elements it touches.
+    """
 
     KEY = f"hash:{VERY_LONG}"
     CATCH_UP_BYTES_MAX = 100_000  # the key has some 2 MB
-    PEER_BYTES_MAX = 500_000  # with gossip and trees
+    PEER_BYTES_MAX = 500_000  # This includes gossip and Merkle tree traffic.
     SLOWER_MAX = 10  # the keys are 1,000 times as long
 
     def test_a_node_that_missed_changes_fetches_only_those(self):

@@ -38,7 +38,7 @@ def versions(key, *options):
 
 A, B, C, D, E = map(value_of, range(1, 6))
 FIVE = {f"{{five}}{number}": value for number, value in enumerate((A, B, C, D, E))}
-# What is asked, through one node after the other, and its answer.
+# Commands and their expected replies. The commands go to the nodes in turn.
 STRINGS = {
     "SET": (command("SET", "k", A), True),
     "GET": (command("GET", "k"), A),
@@ -162,7 +162,7 @@ class RocksDbTest(WatchedCluster):
                                    for client in self.clients if client is not fallback),
                        TIMEOUT_S, "all owners hold both")
 
-    def test_keys_are_put_together(self):
+    def test_key_migration(self):
         self.clients[0].mset({"job:1": A, "job:2": B})
         with self.without_copies("while they are carried"):
             self.clients[0].execute_command("KEYSPACE", "SET", "job:*", "TOGETHER", 0)

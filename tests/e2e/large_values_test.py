@@ -1,4 +1,4 @@
-"""Values of many megabytes, by real nodes: stored while a member hangs, and nobody else notices."""
+"""Tests multi-megabyte values, including with a hung node, and their effect on other clients."""
 
 import concurrent.futures
 import contextlib
@@ -28,7 +28,7 @@ class LargeValuesTest(unittest.TestCase):
                         for port in self.cluster.ports]
 
     def set_at_once(self, keys, nodes, size=VALUE_BYTES):
-        """A SET of a large value by each of as many clients; what each was answered."""
+        """Sets large values concurrently, one per client, and returns the replies."""
         answers = {}
 
         def run(number, client):
@@ -51,7 +51,7 @@ class LargeValuesTest(unittest.TestCase):
     def downs_told(self, node):
         return [line for line in node.log().splitlines() if " is down" in line]
 
-    def test_any_node_stores_and_serves_them(self):
+    def test_any_node_stores_and_serves_large_values(self):
         keys = range(3)
         self.assertEqual(self.set_at_once(keys, [0, 1, 2]), {key: True for key in keys})
         for key in keys:
@@ -64,7 +64,7 @@ class LargeValuesTest(unittest.TestCase):
         return [len(list(node.data.glob("data-rocksdb/large-values/*")))
                 for node in self.cluster.nodes]
 
-    def test_they_outlive_a_crash_and_leave_nothing_behind(self):
+    def test_large_values_survive_a_crash_without_leaking_files(self):
         keys = range(3)
         self.assertEqual(self.set_at_once(keys, [0, 1, 2]), {key: True for key in keys})
         wait_until(lambda: self.value_files() == [3, 3, 3], TIMEOUT_S, "all copies are stored")
@@ -77,10 +77,10 @@ class LargeValuesTest(unittest.TestCase):
         wait_until(lambda: self.value_files() == [1, 1, 1], TIMEOUT_S, "the others' files are gone")
         self.assertTrue(self.clients[0].get("large-2") == value_of(2))
 
-    def test_a_member_that_hangs_gets_its_copies_once_it_goes_on(self):
+    def test_a_hung_member_catches_up_after_resuming(self):
         self.check_while_a_member_hangs(range(3), 35 << 20)
 
-    def test_one_of_100_mb_while_a_member_hangs(self):
+    def test_a_100_mb_value_while_a_member_hangs(self):
         self.check_while_a_member_hangs(range(1), 100 << 20)
 
     def check_while_a_member_hangs(self, keys, size):
@@ -100,7 +100,9 @@ class LargeValuesTest(unittest.TestCase):
 
 
 class ProgressTest(unittest.TestCase):
-    """Work on a large value takes many times a request's time, and nobody gives up or waits for it."""
+    """Tests that work on a large value can outlast the request timeout without failing or blocking
+    other clients.
+    """
 
     BYTES = 64 << 20
 
@@ -108,7 +110,7 @@ class ProgressTest(unittest.TestCase):
         self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
-    def test_it_is_read_changed_and_deleted_through_any_node(self):
+    def test_a_large_value_is_read_changed_and_deleted_through_any_node(self):
         self.start(4, {"large-value-rate": 0})
         value = value_of(1, 3 * self.BYTES)
         self.assertTrue(self.clients[0].set("k", value))
@@ -129,7 +131,7 @@ class ProgressTest(unittest.TestCase):
             lengths = pool.map(lambda number: self.clients[number % 3].append("k", "y"), range(12))
         self.assertEqual(sorted(lengths), list(range(VALUE_BYTES + 1, VALUE_BYTES + 13)))
 
-    def test_it_gives_way_only_while_others_are_served(self):
+    def test_large_transfers_are_throttled_only_under_load(self):
         self.start(1, {"large-value-rate": "8mb"})
         value, client = value_of(1, self.BYTES // 4 + 8), self.clients[0]
 
@@ -146,7 +148,7 @@ class ProgressTest(unittest.TestCase):
         self.assertGreater(beside_others, 1)
         self.assertLess(min(seconds_of_get(lambda: None) for _ in range(3)), beside_others / 2)
 
-    def test_an_interrupted_hint_goes_on_where_it_was(self):
+    def test_an_interrupted_hint_resumes(self):
         self.start(3, {"anti-entropy-interval-ms": 0, "large-value-rate": "16mb"})
         holder, target, value = self.clients[0], self.cluster.nodes[2], value_of(1, self.BYTES)
 
@@ -165,7 +167,8 @@ class ProgressTest(unittest.TestCase):
         halt_target()
         self.assertTrue(holder.set("k", value))
         wait_until(hints, TIMEOUT_S, "the hint is kept")
-        # These hold the hint to its rate, also while a disk stalls. Else all of it may arrive before the halt.
+        # The PINGs keep hint delivery throttled, even during a disk stall. Otherwise it could
+        # finish before the node is paused.
         pings = self.enterContext(subprocess.Popen(
             ["redis-cli", "-p", str(self.cluster.ports[0]), "-r", "30000", "-i", "0.005", "PING"],
             stdout=subprocess.DEVNULL))
@@ -184,7 +187,7 @@ class ProgressTest(unittest.TestCase):
 
 
 class EveryWayTest(unittest.TestCase):
-    """Large values are shared, not copied, on each of these ways: none may change another's bytes."""
+    """Tests that code paths which share a large value's buffer never modify it."""
 
     BYTES = 1_200_000  # enough for a file of its own
 
@@ -197,7 +200,7 @@ class EveryWayTest(unittest.TestCase):
     def value(self, number):
         return value_of(number)[:self.BYTES + number]
 
-    def test_through_nodes_that_hold_no_copy(self):
+    def test_through_nodes_without_a_replica(self):
         self.start(5)
         for number, client in enumerate(self.clients):
             key, other = f"key:{'k' * 400 * number}", self.clients[number - 1]
@@ -215,7 +218,7 @@ class EveryWayTest(unittest.TestCase):
                 pipeline.get(one)
             self.assertTrue(pipeline.execute() == [True, values, *values])
 
-    def test_one_is_measured_where_it_lies(self):
+    def test_length_is_computed_at_the_replica(self):
         self.start(4)
         self.clients[0].execute_command("DPUT", "k", "", self.value(0), "W", 3)
 
@@ -245,7 +248,7 @@ class EveryWayTest(unittest.TestCase):
         self.assertAlmostEqual(of_hash, 10_000, delta=1000)
         self.assertIsNone(of_none)
 
-    def test_nothing_of_a_pipeline_passes_one(self):
+    def test_pipelined_commands_do_not_overtake_a_large_value(self):
         self.start(5)
         large = self.value(0)
         for number in range(20):
@@ -266,7 +269,7 @@ class EveryWayTest(unittest.TestCase):
             self.assertEqual(client.get(key), b"v")
 
     def test_as_hints_once_tombstones_were_reaped(self):
-        """From then on a hint's record is not the copies' record."""
+        """After reaping, a hint's record differs from the replicas' record."""
         self.start(3)
         for number in range(200):
             self.clients[0].pipeline(transaction=False).set(number, 1).delete(number).execute()

@@ -63,7 +63,7 @@ class LifecycleTest(unittest.TestCase):
             self.assertEqual(code, 1, output)
             self.assertIn(str(port), output)
 
-    def test_the_annotated_configuration_is_taken(self):
+    def test_the_annotated_configuration_is_accepted(self):
         port = free_port()
         node = Node("annotated", self.folder, port, free_port(), [], {})
         self.addCleanup(node.kill)
@@ -100,7 +100,7 @@ class LifecycleTest(unittest.TestCase):
             node.start()
             wait_until(lambda: redis_cli(node.port, "PING") == "PONG", 10, "the node listens")
             self.assertIn("LOADING", redis_cli(node.port, "GET", "a"))
-            node.wait_ready()  # by the offset that it kept
+            node.wait_ready()  # The node falls back on its saved clock offset.
             self.assertIn("NOREPLICAS", redis_cli(node.port, "GET", "a"))
 
     def test_a_context_names_the_nodes_of_its_versions(self):
@@ -121,7 +121,7 @@ class LifecycleTest(unittest.TestCase):
     def test_errors_name_the_configured_timeout(self):
         with Cluster(3, {"storage-engine": "memory", "request-timeout-ms": 200}) as cluster:
             def told():
-                """Before the hanging nodes are believed down, a read waits as long as it may."""
+                """A read waits for the full timeout until the hung nodes are marked down."""
                 cluster.settle()
                 for node in cluster.nodes[1:]:
                     node.pause()

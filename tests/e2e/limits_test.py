@@ -1,4 +1,4 @@
-"""Limits on clients, by plain sockets: those of Redis's names do what they do there."""
+"""Tests client limits over raw sockets. Directives with Redis's names must behave as in Redis."""
 
 import contextlib
 import os
@@ -26,7 +26,7 @@ def connect(port):
 
 
 def answer_and_end(connection):
-    """All that the other side says until it closes."""
+    """Reads until the server closes the connection and returns the data."""
     said = b""
     with contextlib.suppress(ConnectionResetError):
         while chunk := connection.recv(65536):
@@ -35,14 +35,16 @@ def answer_and_end(connection):
 
 
 def keepalive_ticks(port):
-    """For each silent connection to that port the time until the system asks whether its client is
-    there, in hundredths of a second; None where it never asks."""
+    """Returns the time to the next TCP keepalive probe for each idle connection to the port, in
+    hundredths of a second, or None if keepalive is off.
+    """
     found = []
     for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
         if int(fields[1].split(":")[1], 16) == port and fields[3] == ESTABLISHED:
             timer, left = fields[5].split(":")
-            if timer in (NO_TIMER, KEEPALIVE_TIMER):  # else something is under way
+            # Any other timer means that the connection is not idle.
+            if timer in (NO_TIMER, KEEPALIVE_TIMER):
                 found.append(int(left, 16) if timer == KEEPALIVE_TIMER else None)
     return found
 
@@ -69,7 +71,7 @@ class LimitsTest(unittest.TestCase):
         node.wait_for_log(reason, 20)
         self.assertRegex(node.log(), r"Client closed: 127.0.0.1:\d+ \(id \d+, user default\): .*" + reason)
 
-    def test_one_client_too_many_is_told_so(self):
+    def test_a_client_over_the_limit_gets_an_error(self):
         wait_until(lambda: self.clients() == 1, 20, "others are gone")
         self.set("maxclients", 3)
         rejected = self.client.info("stats")["rejected_connections"]
@@ -111,7 +113,8 @@ class LimitsTest(unittest.TestCase):
                              b"-ERR Protocol error: too big inline request\r\n")
 
     def has_ended(self, connection):
-        """Looks without waiting; the test's own client is not idle meanwhile."""
+        """Checks for a closed connection without blocking, and keeps the test's own client active.
+        """
         self.client.ping()
         connection.setblocking(False)
         try:
@@ -119,7 +122,7 @@ class LimitsTest(unittest.TestCase):
         except BlockingIOError:
             return False
 
-    def test_whoever_is_silent_for_too_long_is_let_go_but_for_listeners(self):
+    def test_idle_clients_time_out_except_subscribers(self):
         self.client.set("large", b"x" * (8 << 20))
         self.set("timeout", 1)
         with connect(self.port) as idle, connect(self.port) as listener, \
@@ -168,7 +171,7 @@ class LimitsTest(unittest.TestCase):
             sending.join()
             self.assertGreater(served, 100)
 
-    def test_the_largest_clients_go_where_all_take_too_much(self):
+    def test_the_largest_clients_are_evicted_at_the_memory_limit(self):
         self.client.set("k", "v" * 1000)
         evicted = self.client.info("stats")["evicted_clients"]
         self.set("maxmemory-clients", "20mb")
@@ -186,7 +189,7 @@ class LimitsTest(unittest.TestCase):
                          r"Client closed: 127.0.0.1:\d+ \(id \d+, user default\): its buffers of "
                          r"\d+ bytes were the largest .* over maxmemory-clients, 20971520")
 
-    def test_who_is_above_the_soft_limit_for_too_long_is_let_go(self):
+    def test_a_client_over_the_soft_limit_too_long_is_disconnected(self):
         self.client.set("large", b"x" * (8 << 20))
         self.set("client-output-buffer-limit", "normal 0 1mb 5")
         with connect(self.port) as reader, connect(self.port) as slow:
@@ -200,7 +203,7 @@ class LimitsTest(unittest.TestCase):
         self.assertIn("client-output-buffer-limit is normal 0 1048576 5",
                       self.cluster.nodes[0].log())
 
-    def test_who_says_no_more_gets_the_replies_to_all_it_said(self):
+    def test_half_closed_client_receives_all_replies(self):
         with connect(self.port) as sender:
             sender.sendall(b"SET a 1\r\nGET a\r\n")
             sender.shutdown(socket.SHUT_WR)
@@ -217,7 +220,7 @@ class LimitsTest(unittest.TestCase):
             self.assertEqual(answer_and_end(sender), b"+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
         wait_until(lambda: self.clients() == 1, 20, "none of them is left")
 
-    def test_a_node_that_stops_delivers_the_replies_to_what_it_has_done(self):
+    def test_shutdown_delivers_replies_to_completed_commands(self):
         with Cluster(1, {"request-timeout-ms": 10000}) as cluster, connect(cluster.ports[0]) as sender:
             node, client = cluster.nodes[0], redis.Redis(port=cluster.ports[0])
             client.set("long", "x" * 20_000)
@@ -228,7 +231,7 @@ class LimitsTest(unittest.TestCase):
             sender.sendall(b"PING\r\n")
             self.assertEqual(answer_and_end(sender).count(b":"), 25)
 
-    def test_a_stranger_that_sends_ahead_gets_64_kb_and_one_that_reads_gets_all(self):
+    def test_unauthenticated_clients_are_limited_to_64_kb_of_unread_replies(self):
         cluster = Cluster(1, {"storage-engine": "memory", "requirepass": "secret"})
         self.addCleanup(cluster.destroy)
         node = cluster.nodes[0]
@@ -243,7 +246,7 @@ class LimitsTest(unittest.TestCase):
                 stranger.sendall(b"PING\r\n" * 100)
                 self.assertEqual({replies.readline()[:7] for _ in range(100)}, {b"-NOAUTH"})
 
-    def test_a_burst_of_connections_is_taken(self):
+    def test_a_burst_of_connections_is_accepted(self):
         with contextlib.ExitStack() as stack:
             burst = [stack.enter_context(connect(self.port)) for _ in range(BURST)]
             for connection in burst:
@@ -252,7 +255,7 @@ class LimitsTest(unittest.TestCase):
                 self.assertEqual(connection.recv(100), b"+PONG\r\n")
             self.assertGreaterEqual(self.clients(), BURST + 1)
 
-    def test_the_system_asks_silent_clients_whether_they_are_there(self):
+    def test_idle_connections_use_tcp_keepalive(self):
         wait_until(lambda: self.clients() == 1, 20, "others are gone")
         with connect(self.port):
             wait_until(lambda: len(keepalive_ticks(self.port)) == 2

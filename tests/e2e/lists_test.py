@@ -23,7 +23,7 @@ class ListsTest(unittest.TestCase):
     def client(node):
         return redis.Redis(port=node.port, decode_responses=True, socket_timeout=30)
 
-    def test_a_list_that_is_rotated_keeps_its_lifetime(self):
+    def test_a_rotated_list_keeps_its_ttl(self):
         client = self.client(self.start(1, {"storage-engine": "memory"}).nodes[0])
         client.rpush("ring", "only")
         client.expire("ring", 600)
@@ -38,8 +38,9 @@ class ListsTest(unittest.TestCase):
         return keys[0], keys[-1]
 
     def change(self, node, side):
-        """Pushes to all lists, which always goes on, and takes from them where W of a key's nodes are in
-        reach. Returns the keys from which was taken."""
+        """Pushes to all lists and pops from those with W reachable replicas. Returns the keys that
+        were popped.
+        """
         client = self.client(node)
         taken = set()
         for number in range(KEYS):
@@ -51,8 +52,8 @@ class ListsTest(unittest.TestCase):
                 self.assertTrue(str(error).startswith("NO"), error)
         return taken
 
-    def test_both_sides_of_a_cut_push_and_one_of_them_takes(self):
-        """Nodes that are halted hear nothing of the others: first some, then those that were left."""
+    def test_both_sides_of_a_network_partition_push_and_one_pops(self):
+        """Simulate a network partition by pausing one group of nodes and then the other."""
         cluster = self.start(5)
         first, second = cluster.nodes[:3], cluster.nodes[3:]
         for number in range(KEYS):

@@ -1,5 +1,6 @@
-"""Who is up, as CLUSTER SLOTS and INFO of real nodes tell it: within a second of a death or a
-return, within three of a hang; and a pause of one's own blames nobody."""
+"""Tests failure detection through CLUSTER SLOTS and INFO. A crash or restart must show within one
+second and a hang within three. A paused node must not mark its peers down.
+"""
 
 import time
 import unittest
@@ -11,7 +12,7 @@ from harness.wait import wait_until
 DEATH_SEEN_S = 1
 HANG_SEEN_S = 3
 PATIENCE_S = 30
-OWN_PAUSE_S = 6  # longer than links stand still before they are given up
+OWN_PAUSE_S = 6  # This is longer than the timeout for stalled peer links.
 
 
 class LivenessTest(unittest.TestCase):
@@ -47,9 +48,9 @@ class LivenessTest(unittest.TestCase):
         rows = [dict(zip(row[::2], row[1::2])) for row in reply]
         return {row["node"]: row for row in rows}
 
-    def test_a_death_and_a_return_are_seen_within_a_second(self):
+    def test_a_crash_and_a_restart_are_detected_within_a_second(self):
         deaths, returns = [], []
-        for _ in range(3):  # the machine may have something else to do
+        for _ in range(3):  # Retry, because the machine may be busy.
             self.cluster.nodes[4].kill()
             deaths.append(self.wait_shown(4, False, "all take the dead node out"))
             self.cluster.nodes[4].start()
@@ -59,7 +60,7 @@ class LivenessTest(unittest.TestCase):
         self.assertLess(min(deaths), DEATH_SEEN_S)
         self.assertLess(min(returns), DEATH_SEEN_S)
 
-    def test_a_hang_is_seen_within_three_seconds_and_its_pause_blames_nobody(self):
+    def test_a_hang_is_detected_in_three_seconds_without_false_suspicions(self):
         hung = self.cluster.nodes[3]
         seen = []
         for _ in range(3):
@@ -79,7 +80,7 @@ class LivenessTest(unittest.TestCase):
         self.cluster.settle()
         said = hung.log()[len(before):]
         self.assertNotIn("stopped answering", said)
-        self.assertNotIn("answers nobody", said)
+        self.assertNotIn("report it as unresponsive", said)
         wait_until(lambda: self.members(0)["node-4"]["gossip"] == "alive", 10,
                    "the accusation is refuted")
         self.assertGreater(int(self.members(0)["node-4"]["incarnation"]), 1)

@@ -1,4 +1,5 @@
-"""What programs look up, field by field beside redis-server: whatever is missing is told in docs/lookups.md."""
+"""Compares introspection replies with redis-server. docs/lookups.md must list every missing field.
+"""
 
 import fnmatch
 import re
@@ -32,7 +33,7 @@ class LookupsTest(unittest.TestCase):
             client.response_callbacks = {}
         self.ours, self.theirs = (client.execute_command for client in clients)
 
-    def test_what_is_missing_is_told_and_nothing_else(self):
+    def test_exactly_the_missing_fields_are_documented(self):
         for title, names in NAMES.items():
             with self.subTest(title):
                 missing = set(names(self.theirs)) - set(names(self.ours))

@@ -80,7 +80,7 @@ class MonitoringTest(unittest.TestCase):
 
 
 class SystemdUnitTest(unittest.TestCase):
-    def test_a_node_tells_its_manager_when_it_is_ready_and_when_it_stops(self):
+    def test_a_node_notifies_systemd_of_readiness_and_shutdown(self):
         with tempfile.TemporaryDirectory(prefix="kindred-unit-") as folder:
             for name in (f"{folder}/notify", f"\0kindred-test-{os.getpid()}"):
                 with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
@@ -92,7 +92,7 @@ class SystemdUnitTest(unittest.TestCase):
                         self.assertEqual(cluster.nodes[0].stop(), 0)
                         self.assertEqual(manager.recv(100), b"STOPPING=1")
 
-    def test_is_a_unit_that_systemd_takes(self):
+    def test_systemd_accepts_the_unit_file(self):
         text = (ROOT / "conf" / "kindred.service").read_text()
         self.assertIn("/usr/local/bin/kindred-server", text)
         text = text.replace("/usr/local/bin/kindred-server", server_program())

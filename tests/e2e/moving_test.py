@@ -42,7 +42,7 @@ def some_text(chance):
 
 
 def fill(client, count, seed=1):
-    """Keys of all types, whose elements lie in the encodings that `client` was told."""
+    """Writes keys of all types, in the encodings configured on `client`."""
     chance = random.Random(seed)
     pipeline = client.pipeline(transaction=False)
     for number in range(count):
@@ -132,10 +132,11 @@ class MovingTest(unittest.TestCase):
             self.node.restore("0:1", 0, self.redis.dump("0:1"))
         self.node.restore("0:1", 0, self.redis.dump("0:2"), replace=True)
         self.assertEqual(self.node.smembers("0:1"), self.redis.smembers("0:2"))
-        self.node.restore("0:1", 1, self.redis.dump("0:2"), replace=True, absttl=True)  # long ago
+        # The expiry time is in the past.
+        self.node.restore("0:1", 1, self.redis.dump("0:2"), replace=True, absttl=True)
         self.assertEqual(self.node.exists("0:1"), 0)
 
-    def test_small_payloads_of_large_values_take_their_turns(self):
+    def test_small_payloads_of_large_values_are_restored_in_turn(self):
         self.redis.setrange("large", 20 << 20, "x")
         payload = self.redis.dump("large")
         self.assertLess(len(payload), 1 << 20)
@@ -158,7 +159,7 @@ class MovingTest(unittest.TestCase):
             pipeline.scard("{t}numbers")
             self.assertEqual(pipeline.execute()[1], 25000)
 
-    def test_a_stream_with_as_many_pending_as_it_may_have(self):
+    def test_a_stream_with_the_maximum_of_pending_entries(self):
         self.redis.xgroup_create("stream", "group", mkstream=True)
         pipeline = self.redis.pipeline(transaction=False)
         for number in range(20000):
@@ -214,7 +215,7 @@ class MovingTest(unittest.TestCase):
         for port in (self.port, self.redis_port):
             self.assertEqual(tuple(int(redis.Redis(port=port, db=number).get("k")) for number in numbers), numbers)
 
-    def test_no_database_is_passed_over_or_written_by_mistake(self):
+    def test_no_database_is_skipped_or_written_by_mistake(self):
         ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
         self.redis.set("k", "v")
         code, _, said = self.transfer("import", ours, "--to-database", 5, stdin=self.transfer("export", theirs)[1])
@@ -225,11 +226,11 @@ class MovingTest(unittest.TestCase):
         self.assertIn("NOPERM", said)
         self.assertEqual(self.transfer("copy", theirs, ours, "--database", 0)[0], 0)
 
-    def test_what_fails_is_told(self):
+    def test_failures_are_reported(self):
         place = f"127.0.0.1:{self.port}"
         code, _, said = self.transfer("import", place, stdin=b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n")
         self.assertEqual(code, 1)
-        self.assertIn("ends within a command", said)
+        self.assertIn("ends in the middle of a command", said)
         code, _, said = self.transfer("copy", place, f"127.0.0.1:{free_port()}")
         self.assertEqual(code, 1)
         self.assertIn("can't connect", said)
@@ -257,7 +258,7 @@ class MovingTest(unittest.TestCase):
         self.assertEqual(code, 0, said)
         self.assertIn("done: 1401 keys", said)
         self.assertEqual(redis.Redis(port=self.port, db=3).keys(), [b"elsewhere"])
-        self.assertIn("left out: 1 libraries of functions", said)
+        self.assertIn("skipped: 1 function libraries", said)
         self.assert_same_as(self.copied_back())
         code, _, said = self.transfer("import", file, f"127.0.0.1:{self.port}", "--database", 3,
                                       "--to-database", 0, "--prefix", "db3:")
@@ -268,44 +269,44 @@ class MovingTest(unittest.TestCase):
         self.assertEqual(code, 0, said)
         self.assertEqual(self.node.dbsize(), 700)
 
-    def test_what_is_too_large_is_named_and_the_rest_moved(self):
+    def test_oversized_keys_are_reported_and_the_rest_transferred(self):
         self.node.config_set("proto-max-bulk-len", BULK_BYTES_MAX)
         self.redis.set("large\n", random.randbytes(BULK_BYTES_MAX + 1))
         self.redis.eval("for n = 1, ARGV[1] do redis.call('SADD', KEYS[1], n) end", 1, "many", MANY)
         code, _, said = self.transfer("import", self.saved_file(), f"127.0.0.1:{self.port}")
         self.assertEqual(code, 1)
-        self.assertIn(r"failed: large\x0a: longer than the target takes (proto-max-bulk-len)", said)
+        self.assertIn(r"failed: large\x0a: exceeds the target's proto-max-bulk-len", said)
         self.assertEqual(self.node.scard("many"), MANY)
         self.assertEqual(self.node.dbsize(), 1)
 
-    def test_a_damaged_file_is_told_before_anything_is_moved(self):
+    def test_a_corrupt_file_is_reported_before_any_import(self):
         fill(self.redis, 700)
         self.redis.set("probe", "flip-me-here")  # too short to be compressed
         file = self.saved_file()
         whole = file.read_bytes()
         place = f"127.0.0.1:{self.port}"
-        for damaged, why in ((whole[:len(whole) // 2], f"the file ends too early, at byte {len(whole) // 2}"),
-                             (whole.replace(b"flip-me-here", b"flop-me-here"), "checksum of the whole file is wrong")):
+        for damaged, why in ((whole[:len(whole) // 2], f"unexpected end of file at byte {len(whole) // 2}"),
+                             (whole.replace(b"flip-me-here", b"flop-me-here"), "checksum mismatch")):
             file.write_bytes(damaged)
             code, _, said = self.transfer("import", file, place)
             self.assertEqual(code, 1)
             self.assertRegex(said, why)
-            self.assertIn("nothing was moved", said)
+            self.assertIn("nothing was imported", said)
             self.assertEqual(self.node.dbsize(), 0)
         file.write_bytes(whole[:len(whole) // 2])
         code, _, said = self.transfer("import", file, place, "--unchecked")
         self.assertEqual(code, 1)
-        self.assertIn("ends too early", said)
+        self.assertIn("unexpected end of file", said)
         self.assertGreater(self.node.dbsize(), 100)
 
-    def test_an_interrupted_import_goes_on(self):
+    def test_an_interrupted_import_resumes(self):
         fill(self.redis, 3500)
         file = self.saved_file()
         door = CutConnection(self.port, file.stat().st_size // 2)
         self.addCleanup(door.close)
         code, _, said = self.transfer("import", file, f"127.0.0.1:{door.port}")
         self.assertEqual(code, 1)
-        self.assertIn("--resume goes on", said)
+        self.assertIn("--resume to continue", said)
         self.assertLess(self.node.dbsize(), 3500)
         code, _, said = self.transfer("import", file, f"127.0.0.1:{self.port}", "--resume")
         self.assertEqual(code, 0, said)
@@ -335,7 +336,7 @@ class MovingTest(unittest.TestCase):
 
 
 class CutConnection:
-    """Passes a connection on, and ends it after so many bytes."""
+    """Relays a connection and closes it after a given number of bytes."""
 
     def __init__(self, port, bytes_max):
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -353,7 +354,7 @@ class CutConnection:
         while self._left > 0 and (received := client.recv(min(self._left, 1 << 16))):
             server.sendall(received)
             self._left -= len(received)
-        server.shutdown(socket.SHUT_WR)  # what came is answered still
+        server.shutdown(socket.SHUT_WR)  # The server still answers the requests it has received.
         back.join()
         client.close()
         server.close()

@@ -1,4 +1,4 @@
-"""What concerns a whole node or cluster, asked of one connection: clients of all workers, DBSIZE."""
+"""Tests node-wide and cluster-wide commands, such as CLIENT LIST and DBSIZE."""
 
 import re
 import socket
@@ -17,7 +17,7 @@ CONNECTIONS = 9  # some at each worker
 
 
 def connect(port):
-    """A connection of its own, however many others there are."""
+    """Opens a dedicated connection."""
     return redis.Redis(port=port, socket_timeout=30, single_connection_client=True)
 
 
@@ -30,7 +30,7 @@ class ClientsTest(unittest.TestCase):
         self.client = connect(self.port)
         self.addCleanup(self.client.close)
 
-    def test_lists_and_ends_the_clients_of_every_worker(self):
+    def test_lists_and_kills_the_clients_of_every_worker(self):
         others = [connect(self.port) for _ in range(CONNECTIONS)]
         for number, other in enumerate(others):
             self.addCleanup(other.close)
@@ -45,14 +45,14 @@ class ClientsTest(unittest.TestCase):
             self.assertEqual(killed, 1)
         wait_until(lambda: len(self.client.client_list()) == 1, 30, "the others are gone")
 
-    def test_a_client_may_end_itself(self):
+    def test_a_client_can_kill_itself(self):
         own = connect(self.port)
         own_id = own.client_id()
         self.assertEqual(own.execute_command("CLIENT", "KILL", "ID", own_id, "SKIPME", "no"), 1)
         wait_until(lambda: own_id not in [int(entry["id"]) for entry in self.client.client_list()],
                    30, "it is gone")
 
-    def test_statistics_begin_anew_at_every_worker(self):
+    def test_statistics_reset_on_every_worker(self):
         for _ in range(CONNECTIONS):
             other = connect(self.port)
             other.set("k", "v")
@@ -93,7 +93,7 @@ class KeyCountTest(unittest.TestCase):
         for number in range(self.KEYS):
             self.client.set(f"key-{number}", "v")
 
-    def test_a_silent_node_leaves_no_keys_out(self):
+    def test_an_unresponsive_node_does_not_reduce_the_key_count(self):
         silent = self.cluster.nodes[2]
         silent.pause()
         try:
@@ -103,7 +103,7 @@ class KeyCountTest(unittest.TestCase):
         finally:
             silent.resume()
 
-    def test_without_anybody_who_knows_it_is_an_error(self):
+    def test_counting_fails_without_a_reachable_replica(self):
         lone = Cluster(2, {"storage-engine": "memory", "replicas": 1, "read-quorum": 1,
                            "write-quorum": 1})
         self.addCleanup(lone.destroy)
@@ -123,7 +123,7 @@ class KeyCountTest(unittest.TestCase):
 
 
 class FlushTest(unittest.TestCase):
-    def test_beside_writes_the_count_stays_right(self):
+    def test_the_count_stays_correct_during_writes(self):
         with Cluster(3, {"storage-engine": "memory", "workers": 2}) as cluster:
             stop = threading.Event()
             written = [0, 0]

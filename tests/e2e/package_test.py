@@ -25,7 +25,7 @@ class PackageTest(unittest.TestCase):
         self.root = pathlib.Path(folder.name)
         output_of("dpkg-deb", "--extract", self.package, self.root)
 
-    def test_a_node_runs_from_it_as_the_unit_has_it(self):
+    def test_the_packaged_node_runs_as_the_systemd_unit_specifies(self):
         unit = (self.root / "lib/systemd/system/kindred.service").read_text()
         start, = (line for line in unit.splitlines() if line.startswith("ExecStart="))
         program, config, *rest = start.removeprefix("ExecStart=").split()
@@ -42,7 +42,7 @@ class PackageTest(unittest.TestCase):
         self.assertEqual(redis_cli(port, "SET", "k", "v"), "OK")
         self.assertEqual(redis_cli(port, "GET", "k"), "v")
 
-    def test_names_the_libraries_and_files_that_dpkg_has_to_know(self):
+    def test_declares_its_dependencies_and_configuration_files(self):
         needed = output_of("dpkg-deb", "--field", self.package, "Depends")
         for library in ("librocksdb", "libuv1", "libhiredis"):
             self.assertIn(library, needed)

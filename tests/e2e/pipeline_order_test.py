@@ -10,7 +10,7 @@ from harness.wait import wait_for_time
 
 KEYS = 16
 TURNS = 30
-PACE_S = 0.007  # all turns take much longer than a silent node is waited for
+PACE_S = 0.007  # At this pace the run far outlasts the timeout for an unresponsive node.
 
 
 class PipelineOrderTest(unittest.TestCase):

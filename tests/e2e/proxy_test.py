@@ -75,7 +75,7 @@ def error_window(clients, kill):
 
 
 class ProxyMixin:
-    """What holds for any proxy; command(folder, nodes) runs it on self.port."""
+    """Tests shared by all proxies. command(folder, nodes) runs the proxy on self.port."""
 
     def setUp(self):
         self.cluster = Cluster(3, PATIENT)
@@ -131,7 +131,7 @@ class HaproxyTest(ProxyMixin, unittest.TestCase):
         path.write_text(self.configuration("haproxy.cfg", 22122, nodes))
         return ["haproxy", "-db", "-f", path]
 
-    def test_carries_our_own_commands(self):
+    def test_forwards_kindred_commands(self):
         context, versions = self.clients[0].execute_command("DGET", "cart")
         self.assertEqual((context, versions), (b"", []))
         self.assertIn("role:master", redis_cli(self.port, "INFO", "replication"))

@@ -72,7 +72,7 @@ class PubsubTest(unittest.TestCase):
         self.clients[0].publish("large", message)
         self.assertEqual(self.next_message(listener)["data"], message)
 
-    def test_who_unsubscribed_hears_nothing_more(self):
+    def test_an_unsubscribed_client_receives_nothing(self):
         listener = self.listen(self.clients[0], "on", "off")
         listener.unsubscribe("off")
         wait_until(listener.get_message, 10, "the end of the subscription is confirmed")
@@ -80,7 +80,7 @@ class PubsubTest(unittest.TestCase):
         self.clients[1].publish("on", "heard")
         self.assertEqual(self.next_message(listener)["data"], b"heard")
 
-    def test_pubsub_tells_of_all_nodes(self):
+    def test_pubsub_reports_on_all_nodes(self):
         wait_until(lambda: self.clients[0].pubsub_numpat() == 0, 10, "clients that listened before are gone")
         self.listen(self.clients[0], "told", patterns=["t*"])
         self.listen(self.clients[2], "told", "told too", patterns=["t*", "u*"])
@@ -90,7 +90,7 @@ class PubsubTest(unittest.TestCase):
             self.assertEqual(client.pubsub_numpat(), 2)
             self.assertEqual(client.eval("return redis.call('PUBLISH', 'told', '')", 0), 4)
 
-    def test_monitor_shows_what_the_node_takes(self):
+    def test_monitor_shows_received_commands(self):
         port = self.cluster.ports[0]
         with subprocess.Popen(["redis-cli", "-p", str(port), "MONITOR"], text=True,
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as monitor:

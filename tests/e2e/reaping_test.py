@@ -36,14 +36,14 @@ class ReapingTest(unittest.TestCase):
         return pipeline.execute()
 
     def held_up_by(self, nodes):
-        """The members that hold rounds up, by what those say who drive them."""
+        """Returns the members that are reported to block reaping rounds."""
         figures = [versions(node) for node in nodes]
         return {one["reap_held_up_by"] for one in figures if one["reap_waiting_partitions"] != "0"}
 
     def sees(self, node, up):
         return f"members_up:{up}" in redis_cli(node.port, "INFO", "kindred").splitlines()
 
-    def test_the_deleted_and_the_expired_leave_every_node(self):
+    def test_deleted_and_expired_keys_are_reaped_on_every_node(self):
         self.in_one_go([("SET", f"key:{n}", "v") for n in range(KEYS)])
         self.in_one_go([("SET", f"soon:{n}", "v", "PX", 100) for n in range(EXPIRING)])
         self.client.set("stays", "v")
@@ -54,7 +54,7 @@ class ReapingTest(unittest.TestCase):
         self.assertGreater(sum(self.count("reap_rounds")), 0)
         self.assertEqual(self.client.dbsize(), 1)
         self.assertEqual(self.client.get("stays"), b"v")
-        # What is gone knows no context any more: a key like any other that was never written.
+        # A reaped key has no context, like a key that was never written.
         self.assertEqual(self.client.execute_command("DGET", "key:0"), [b"", []])
         for node in self.cluster.nodes:
             self.assertEqual(node.stop(), 0)
@@ -72,7 +72,7 @@ class ReapingTest(unittest.TestCase):
         wait_until(lambda: self.count("reaped_keys") == [KEYS] * NODES, 30,
                    "every node let all of them go")
 
-    def test_a_node_that_is_away_holds_rounds_up_and_brings_nothing_back(self):
+    def test_a_down_node_blocks_reaping_and_resurrects_nothing(self):
         self.in_one_go([("SET", f"key:{n}", "v") for n in range(KEYS)])
         *others, absent = self.cluster.nodes
         deleted, changed = KnownCollections(absent, prefix="deleted:"), KnownCollections(absent)
@@ -95,7 +95,7 @@ class ReapingTest(unittest.TestCase):
         self.assertEqual(self.client.dbsize(), len(changed.keys))
         self.assertEqual(set(self.in_one_go([("GET", f"key:{n}") for n in range(KEYS)])), {None})
         changed.assert_read_through(absent)
-        # No element of their first life shows in the second.
+        # Elements of a deleted collection must not reappear when the key is recreated.
         self.assertEqual(self.client.exists(*deleted.keys), 0)
         for key in deleted.keys:
             self.client.hset(key, "only", "this")

@@ -117,5 +117,6 @@ class RedisCliTest(unittest.TestCase):
         self.benchmark("--threads", "2")
 
     def test_benchmark_as_cluster_client_with_threads(self):
-        wait_until(self.all_have_slots, 30, "each node leads some slots")  # or it warns
+        # Otherwise redis-benchmark prints a warning.
+        wait_until(self.all_have_slots, 30, "each node leads some slots")
         self.benchmark("--cluster", "--threads", "2")

@@ -11,7 +11,7 @@ from harness.wait import wait_until
 WORDS = pathlib.Path("/usr/share/dict/american-english")
 WORDS_A_BATCH = 1000
 BENCHMARK_TESTS = "get,set,incr,mset,ping"
-# A loaded machine may take seconds for what thousands of requests on their way wait for.
+# On a busy machine, thousands of pipelined requests can take seconds.
 PATIENT = {"request-timeout-ms": 10000}
 
 
@@ -31,7 +31,7 @@ def resp(*words):
 
 
 class ToolsMixin:
-    """What holds for any number of nodes."""
+    """Tests shared by all cluster sizes."""
 
     SIZE = 0
 
@@ -46,7 +46,9 @@ class ToolsMixin:
         wait_until(self.all_have_slots, 30, "every node has slots")
 
     def all_have_slots(self):
-        """Of a node that has just joined, or looked down for a moment, none are told."""
+        """Returns whether every node has slots. A node that just joined or briefly seemed down has
+        none.
+        """
         lines = [line for port in self.cluster.ports
                  for line in redis_cli(port, "CLUSTER", "NODES").splitlines()]
         return len(lines) == self.SIZE ** 2 and all(len(line.split()) > 8 for line in lines)

@@ -49,7 +49,7 @@ class RingQuestionsTest(unittest.TestCase):
         self.assertEqual([member["state"] for member in members], ["up"] * NODES)
         self.assertEqual(sum(member["partitions"] for member in members), 3 * PARTITIONS)
 
-    def test_every_node_tells_the_same_owners(self):
+    def test_every_node_reports_the_same_replicas(self):
         told = [redis_cli(port, "RING", "OWNERS") for port in self.cluster.ports]
         self.assertEqual(len(set(told)), 1)
         owners = self.ring("OWNERS")
@@ -58,7 +58,7 @@ class RingQuestionsTest(unittest.TestCase):
         for owner in owners:
             self.assertEqual(len(set(owner["nodes"])), 3)
 
-    def test_a_keys_preference_list_is_its_partitions(self):
+    def test_a_key_has_the_preference_list_of_its_partition(self):
         slot = self.client.execute_command("CLUSTER", "KEYSLOT", "some-key")
         owners = self.ring("OWNERS")[slot * PARTITIONS // 16384]["nodes"]
         listed = self.ring("PREFLIST", "some-key")
@@ -77,7 +77,7 @@ class RingQuestionsTest(unittest.TestCase):
         for field in flat[0]:
             self.assertIn(f'"{field}" => ', text)
 
-    def test_nothing_on_its_way_is_empty(self):
+    def test_an_idle_cluster_lists_no_pending_work(self):
         self.assertEqual(self.ring("TRANSFERS"), [])
         self.assertEqual(self.ring("HINTS"), [])
 
@@ -87,7 +87,7 @@ class RingQuestionsTest(unittest.TestCase):
             away.kill()
 
             def hints():
-                """By the node they are for, of all nodes that run."""
+                """Returns the hints of all running nodes, by destination."""
                 found = {}
                 for node in cluster.nodes:
                     if node.alive():
@@ -173,7 +173,9 @@ class GrowAndShrinkTest(unittest.TestCase):
         return status
 
     def settled(self, members):
-        """Each node sees so many members up, none leaving, and nothing moves."""
+        """Checks that each node sees the expected members up, with none leaving and no partition
+        moving.
+        """
         for node in self.nodes:
             status = self.status(node)
             states = [member["state"] for member in status["members"]]
@@ -235,7 +237,7 @@ class GrowAndShrinkTest(unittest.TestCase):
                 for key, value in load.acknowledged.items():
                     self.assertEqual(client.get(key), value, f"{key} at {node.name}")
 
-    def test_collections_go_to_who_joins_and_outlive_who_leaves(self):
+    def test_collections_survive_joins_and_leaves(self):
         """The founder leaves, and so does an owner of the largest key: all copies at the end have moved."""
         collections = KnownCollections(self.nodes[0], (SMALL, LARGE, HUGE))
         self.grow_to(5)
@@ -248,7 +250,7 @@ class GrowAndShrinkTest(unittest.TestCase):
             self.assertEqual(collections.held_by(node), collections.keys, node.name)
         collections.assert_read_through(self.nodes[0])
 
-    def test_changes_are_staged_looked_at_and_committed_together(self):
+    def test_changes_are_staged_reviewed_and_committed_together(self):
         first = self.client(self.nodes[0])
         waiting = [self.cluster.add_node({"auto-join": "no"}) for _ in range(2)]
         for node in waiting:
@@ -274,8 +276,10 @@ class GrowAndShrinkTest(unittest.TestCase):
             node.wait_ready()
         wait_until(lambda: self.settled(3), 120, "three members have settled")
 
-    def test_who_joins_takes_what_came_before_it_knew(self):
-        """It stands still while it is taken in: the first writes are there as soon as the news."""
+    def test_a_joining_node_accepts_writes_sent_before_it_learned_of_the_join(self):
+        """The node is paused while it joins, so its first writes arrive together with the new
+        configuration.
+        """
         first = self.client(self.nodes[0])
         joining = self.cluster.add_node({"auto-join": "no"})
         joining.start()
@@ -362,7 +366,7 @@ class GrowAndShrinkTest(unittest.TestCase):
         wait_until(lambda: self.settled(3), 120, "three members have settled")
         self.assert_some_are_there()
 
-    def test_a_drained_node_coordinates_nothing_and_is_shown_to_nobody(self):
+    def test_a_drained_node_neither_coordinates_nor_is_advertised(self):
         self.grow_to(3)
         drained = self.nodes[1]
         own = self.client(drained)
@@ -395,7 +399,7 @@ class GrowAndShrinkTest(unittest.TestCase):
         self.assertEqual(first.execute_command("RING", "PLAN"), [])
         self.assertEqual(self.status(self.nodes[0])["staged_changes"], 0)
 
-    def test_mistakes_are_named(self):
+    def test_invalid_commands_are_explained(self):
         first = self.client(self.nodes[0])
         for words in (("LEAVE", "nobody"), ("REMOVE", "nobody"), ("JOIN", "no-address")):
             with self.assertRaises(redis.ResponseError):

@@ -88,7 +88,7 @@ def main(patterns, folder=HERE):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="a part of a test's name")
+    parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="run tests whose name contains this text")
     parser.add_argument("--jobs", type=int, default=1, help="files that run at once (1)")
     parser.add_argument("--file", help="only this file, such as ring_test.py")
     options = parser.parse_args()

@@ -1,4 +1,6 @@
-"""A clean stop saves trees and counts: the next start takes them over. Any other one reads all."""
+"""Tests that a node reuses saved Merkle trees and key counts after a clean stop, and rebuilds them
+otherwise.
+"""
 
 import shutil
 import unittest
@@ -37,7 +39,7 @@ class SavedTreesTest(unittest.TestCase):
             pipeline.execute()
 
     def figures(self):
-        """What a start that reads all records tells too."""
+        """Returns the metrics that must be the same whether the trees were loaded or rebuilt."""
         keys = redis_cli(self.node.port, "INFO", "keyspace")
         versions = redis_cli(self.node.port, "INFO", "versions")
         keys = keys.split(",avg_ttl")[0]
@@ -63,7 +65,8 @@ class SavedTreesTest(unittest.TestCase):
         self.client().delete(*[f"key:{number}" for number in range(100)])
         before = self.figures()
         self.assertEqual(self.node.stop(), 0)
-        self.start_again("--workers", "3")  # what is saved is not a worker's but a copy's
+        # Trees are saved per replica, so the number of workers may change.
+        self.start_again("--workers", "3")
         self.assertEqual(self.restored(), self.partitions)
         self.assertEqual(self.figures(), before)
         wait_until(lambda: self.checked() == self.partitions, 30, "all are compared with records")
@@ -72,7 +75,7 @@ class SavedTreesTest(unittest.TestCase):
     def test_rocksdb(self):
         self.start(**{"storage-engine": "rocksdb"})
         self.take_over()
-        # The second time: what is written now is in nothing that was saved.
+        # These writes are not covered by any saved tree.
         self.write(KEYS, 2 * KEYS)
         before = self.figures()
         self.node.kill()
@@ -84,7 +87,7 @@ class SavedTreesTest(unittest.TestCase):
         self.start(**{"storage-engine": "lmdb"})
         self.take_over()
 
-    def test_an_engines_directory_of_a_running_node_is_read(self):
+    def test_a_directory_copied_from_a_running_node_is_rescanned(self):
         self.start(**{"storage-engine": "rocksdb"})
         self.write()
         self.assertEqual(self.node.stop(), 0)
@@ -98,12 +101,12 @@ class SavedTreesTest(unittest.TestCase):
         self.write(2 * KEYS, 3 * KEYS)
         self.assertEqual(self.node.stop(), 0)
         shutil.rmtree(self.node.data / "data-rocksdb")
-        earlier.rename(self.node.data / "data-rocksdb")  # beside the note of a clean stop
+        earlier.rename(self.node.data / "data-rocksdb")  # The clean-shutdown marker stays in place.
         self.start_again()
         self.assertEqual(self.restored(), 0)
         self.assertEqual(self.client().dbsize(), 2 * KEYS)
 
-    def test_copies_that_were_taken_over_have_nothing_to_repair(self):
+    def test_replicas_with_loaded_trees_need_no_repair(self):
         self.start(3, **{"storage-engine": "rocksdb"})
         self.write()
         self.assertEqual(self.node.stop(), 0)

@@ -1,4 +1,4 @@
-"""What scripts mean to other nodes and other clients."""
+"""Tests how scripts affect other nodes and clients."""
 
 import itertools
 import socket
@@ -24,7 +24,7 @@ class LoadedScriptsTest(unittest.TestCase):
     def known(self, *digests):
         return [client.script_exists(*digests) for client in self.clients]
 
-    def test_all_nodes_have_heard_by_the_answer(self):
+    def test_all_nodes_are_updated_before_the_reply(self):
         for number in range(30):
             digest = self.clients[number % 3].script_load(large(1) if number < 3 else "return 1")
             self.assertEqual(self.known(digest), [[True]] * 3)
@@ -32,7 +32,7 @@ class LoadedScriptsTest(unittest.TestCase):
             self.clients[number % 2].script_flush()
             self.assertEqual(self.known(digest), [[False]] * 3)
 
-    def test_a_node_that_was_away_catches_up_and_brings_nothing_back(self):
+    def test_a_returning_node_catches_up_and_resurrects_nothing(self):
         first = self.clients[0]
         flushed, again = first.script_load("return 1"), first.script_load("return 2")
         self.assertEqual(self.cluster.nodes[2].stop(), 0)
@@ -54,7 +54,7 @@ class LoadedScriptsTest(unittest.TestCase):
 
 
 class BusyTest(unittest.TestCase):
-    ENDLESS = (  # and the keys that are busy
+    ENDLESS = (  # Endless scripts and the keys that they block.
         (["EVAL_RO", "while true do end", 1, "a"], "a"),
         (["EVAL", "redis.call('GET', 'b') while true do end", 0], "b"),
     )

@@ -21,7 +21,9 @@ ROUNDS, COMMANDS_A_ROUND = 40, 150
 
 
 def random_command(chance, keys, number):
-    """Mostly those that overlap. ARGV[2] is a key that the script does not name as one."""
+    """Returns a random command, usually one that can overlap with others. ARGV[2] is an undeclared
+    key.
+    """
     key, other = chance.choice(keys), chance.choice(keys)
     tagged = key[:-1] + str(chance.randrange(KEYS_A_TAG))
 
@@ -95,7 +97,7 @@ class ScriptPipelinesTest(unittest.TestCase):
     def test_at_a_node_that_holds_some(self):
         self.compare(Cluster(5, {"request-timeout-ms": 10000, "storage-engine": "memory"}), seed=2)
 
-    def test_all_are_answered_after_the_end_of_the_input(self):
+    def test_all_scripts_are_answered_after_a_half_close(self):
         count = 2000
         with Cluster(3, {"request-timeout-ms": 10000}) as cluster, \
                 socket.create_connection(("127.0.0.1", cluster.ports[0]), timeout=60) as connection:

@@ -1,4 +1,4 @@
-"""Lua scripts: the same bytes as redis-server's, and what locks, limiters and queues build on them."""
+"""Compares Lua script replies with redis-server, and tests locks, rate limiters and queues."""
 
 import concurrent.futures
 import contextlib
@@ -312,7 +312,7 @@ class LikeRedisTest(unittest.TestCase):
         self.compare(3)
 
 
-# As a sliding window, with keys that it names itself.
+# A sliding-window rate limiter that computes its own key names.
 LIMITER = """
 local now = redis.call('TIME')
 local count = redis.call('INCR', KEYS[1])
@@ -347,7 +347,7 @@ class ScriptsTest(unittest.TestCase):
             try:
                 with redis.Redis(port=self.cluster.ports[number % 3]) as client:
                     run(client, number)
-            except Exception as error:  # told by the main thread
+            except Exception as error:  # The main thread reports the error.
                 failures.append(error)
 
         threads = [threading.Thread(target=guarded, args=(number,)) for number in range(count)]
@@ -482,7 +482,7 @@ class ScriptsTest(unittest.TestCase):
             client.eval("for i = 3000, 3999 do redis.call('RPUSH', KEYS[1], i) end", 1, key)
             self.assertEqual(list(map(int, self.clients[0].lrange(key, 0, -1))), list(range(4000)))
 
-    def test_thousands_of_keys_that_a_script_makes_up(self):
+    def test_thousands_of_computed_keys(self):
         script = """local turn = redis.call('INCR', KEYS[1])
                     for i = 1, ARGV[1] do assert(redis.call('INCR', KEYS[1] .. i) == turn) end
                     return turn"""
@@ -525,13 +525,13 @@ class ScriptsTest(unittest.TestCase):
         self.in_parallel(24, run)
         self.assertGreater(max(waited), 1, "those of the same worker wait in line")
 
-    def test_commands_of_the_whole_store_leave_it_isolated(self):
+    def test_store_wide_commands_keep_a_script_isolated(self):
         seen = []
         self.in_parallel(6, lambda client, _: seen.extend(client.eval(
             "local sum = redis.call('GET', KEYS[1]) or 0; redis.call('DBSIZE'); redis.call('SCAN', 0) "
             "redis.call('SET', KEYS[1], sum + 1); return sum + 1", 1, "{whole}") for _ in range(10)))
         self.assertEqual(sorted(seen), list(range(1, 61)))
-        with self.assertRaisesRegex(redis.ResponseError, "too often"):
+        with self.assertRaisesRegex(redis.ResponseError, "writes too much"):
             self.clients[0].eval("while true do redis.call('INCR', KEYS[1]) end", 1, "{whole}")
         self.assertEqual(self.clients[0].get("{whole}"), b"60")
 
@@ -539,7 +539,7 @@ class ScriptsTest(unittest.TestCase):
         for words in ("'RING', 'STATUS'", "'RING', 'HINTS'", "'RING', 'TRANSFERS'", "'INFO'"):
             self.assertIsNotNone(self.clients[0].eval(f"return redis.call({words})", 0))
 
-    def test_messages_tell_how_many_listen(self):
+    def test_publish_returns_the_number_of_subscribers(self):
         with contextlib.ExitStack() as stack:
             for _ in range(4):
                 listener = stack.enter_context(self.clients[0].pubsub())

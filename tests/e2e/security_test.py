@@ -1,4 +1,4 @@
-"""Who gets in, what they may do, and what strangers can't, on real nodes."""
+"""Tests authentication, authorization and limits on unauthenticated connections."""
 
 import contextlib
 import pathlib
@@ -35,7 +35,7 @@ class UsersTest(unittest.TestCase):
             client.ping()
         self.assertEqual(redis_cli(port, "CONFIG", "SET", "requirepass", "secret"), "OK")
         for client in early:
-            client.ping()  # who is in stays in
+            client.ping()  # Existing connections stay authenticated.
         for _ in range(4):
             self.assertIn("NOAUTH", redis_cli(port, "PING"))
             self.assertTrue(redis.Redis(port=port, password="secret").ping())
@@ -46,7 +46,7 @@ class UsersTest(unittest.TestCase):
         self.assertIn("WRONGPASS", redis_cli(port, "AUTH", "wrong"))
         self.assertGreater(time.monotonic() - began, 0.1)
 
-    def test_a_stranger_that_leaves_many_wrong_passwords_behind_is_let_go(self):
+    def test_a_client_that_pipelines_many_wrong_passwords_is_disconnected(self):
         node = self.cluster({"requirepass": "secret"}).nodes[0]
         with socket.create_connection(("127.0.0.1", node.port)) as stranger:
             stranger.sendall(b"AUTH x\r\n" * 1000)
@@ -85,7 +85,7 @@ class UsersTest(unittest.TestCase):
         self.assertNotIn("operator", cluster.nodes[0].log())
 
     def test_an_acl_file_that_is_wrong_or_missing_stops_the_start(self):
-        for text, told in (("user app on +nocmd\n", "users.acl:1"), ("", "is empty: put its users back"),
+        for text, told in (("user app on +nocmd\n", "users.acl:1"), ("", "is empty: restore its users"),
                            (None, "opening file")):
             if text is None:
                 self.acl_file.unlink()
@@ -102,7 +102,7 @@ SECRET = "a secret of the cluster's nodes"
 
 
 class ClusterSecretTest(unittest.TestCase):
-    def test_nodes_that_share_it_are_a_cluster_and_others_stay_out(self):
+    def test_only_nodes_with_the_shared_secret_can_join(self):
         with Cluster(3, {"storage-engine": "memory", "cluster-secret": SECRET}) as cluster:
             self.assertEqual(redis_cli(cluster.ports[0], "SET", "k", "v"), "OK")
             self.assertEqual(redis_cli(cluster.ports[2], "GET", "k"), "v")
@@ -127,7 +127,7 @@ class ClusterSecretTest(unittest.TestCase):
                 self.assertNotIn(SECRET, node.log())
             self.assertNotIn(SECRET, redis_cli(cluster.ports[0], "CONFIG", "GET", "*"))
 
-    def test_strangers_and_tampered_links_change_nothing(self):
+    def test_attackers_and_tampered_links_change_nothing(self):
         found = peer_port.attack(seconds=5)
         self.assertGreater(found.outsiders, 100)
         self.assertGreater(found.tampered, 5)
@@ -138,14 +138,14 @@ class ClusterSecretTest(unittest.TestCase):
 
 
 class AttackTest(unittest.TestCase):
-    def test_strangers_take_neither_answers_nor_memory_from_clients(self):
+    def test_unauthenticated_connections_do_not_starve_clients(self):
         connections = 400
         found = client_port.attack(connections, seconds=4, rounds=1)
         self.assertLess(found.slowest_ms, 2000)
         self.assertLess(found.grown_bytes,
                         connections * client_port.BYTES_A_STRANGER + client_port.SLACK_BYTES)
 
-    def test_strangers_who_read_nothing_are_cut_off_soon(self):
+    def test_unauthenticated_clients_that_never_read_are_disconnected(self):
         count = 300
         cluster = Cluster(1, {"storage-engine": "memory", "requirepass": "secret"})
         self.addCleanup(cluster.destroy)
@@ -168,7 +168,7 @@ class AttackTest(unittest.TestCase):
         for stranger in strangers:
             stranger.close()
 
-    def test_a_reader_that_does_not_read_is_not_fed_and_may_be_cut_off(self):
+    def test_a_client_that_never_reads_is_throttled_and_can_be_disconnected(self):
         with Cluster(1, {"storage-engine": "memory"}) as cluster:
             node = cluster.nodes[0]
             client = redis.Redis(port=node.port)
@@ -186,7 +186,7 @@ class AttackTest(unittest.TestCase):
                 wait_until(lambda: client.info("clients")["connected_clients"] == 1, 20,
                            "the slow reader is gone")
 
-    def test_values_of_megabytes_are_asked_for_as_they_are_taken(self):
+    def test_large_values_are_fetched_as_the_client_reads_them(self):
         size, count, requests = 8 << 20, 10, 60
         with Cluster(3, {"storage-engine": "memory", "workers": 1}) as cluster:
             client = redis.Redis(port=cluster.ports[0])
@@ -215,5 +215,5 @@ def unsent_of(client):
 
 
 def reader_is_still(client):
-    """Whether these stay as they are over a few questions."""
+    """Returns whether the unsent byte count stays constant over several checks."""
     return len({unsent_of(client) for _ in range(20)}) == 1

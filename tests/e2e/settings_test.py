@@ -8,7 +8,7 @@ from harness.cluster import Cluster
 
 
 class ConfigRewriteTest(unittest.TestCase):
-    def test_what_was_set_holds_after_a_restart(self):
+    def test_rewritten_settings_survive_a_restart(self):
         with Cluster(1, {"storage-engine": "memory"}) as cluster:
             node = cluster.nodes[0]
             client = redis.Redis(port=node.port)
@@ -38,7 +38,7 @@ class ConfigRewriteTest(unittest.TestCase):
 
 
 class UserLimitsTest(unittest.TestCase):
-    def test_one_services_flood_is_refused_and_others_go_on(self):
+    def test_rate_limiting_one_user_does_not_affect_others(self):
         with Cluster(1, {"storage-engine": "memory", "workers": 2}) as cluster:
             port = cluster.ports[0]
             admin = redis.Redis(port=port)

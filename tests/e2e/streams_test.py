@@ -67,7 +67,7 @@ class StreamsTest(unittest.TestCase):
             self.assertRaisesRegex(redis.ResponseError, error, consumer.read_response)
 
     def add(self, port, number, told):
-        """False where it is not acknowledged; it may be there all the same."""
+        """Returns False if the entry was not acknowledged, although it may have been added."""
         client = redis.Redis(port=port, decode_responses=True, socket_timeout=5)
         try:
             told[client.xadd("jobs", {"number": number}, maxlen=5000)] = str(number)
@@ -98,7 +98,7 @@ class StreamsTest(unittest.TestCase):
             consumer.start()
         told = self.produce(ports, ENTRIES // 2, cluster.nodes[1].kill)
         self.assertEqual(len(told), ENTRIES)  # no id was given twice
-        self.assertEqual(sorted(told, key=self.parts), list(told))  # nor did one go back
+        self.assertEqual(sorted(told, key=self.parts), list(told))  # The IDs never decrease.
 
         def all_handled():
             return all({number for one in members for _, number in one.handled} >= set(told.values())
@@ -114,7 +114,7 @@ class StreamsTest(unittest.TestCase):
     def parts(entry_id):
         return tuple(int(part) for part in entry_id.split("-"))
 
-    def test_only_the_side_with_most_nodes_adds(self):
+    def test_only_the_majority_side_adds_entries(self):
         cluster = self.start(3)
         client = redis.Redis(port=cluster.ports[0], decode_responses=True)
         first = client.xadd("log", {"a": 1})

@@ -55,7 +55,7 @@ class TlsTest(unittest.TestCase):
                 **{name.replace("_", "-"): value for name, value in more.items()}}
 
     def node(self, **more):
-        """A node with a TLS port; the port."""
+        """Creates a node with TLS enabled and returns its TLS port."""
         port = free_port()
         cluster = Cluster(1, self.directives(tls_port=port, **more))
         self.addCleanup(cluster.destroy)
@@ -109,12 +109,12 @@ class TlsTest(unittest.TestCase):
         wait_until(lambda: "connected_clients:1\n" in redis_cli(node.port, "INFO", "clients")
                    .replace("\r", "") + "\n", 10, "the connection is gone")
 
-    def test_who_says_no_more_gets_the_replies_to_all_it_said(self):
+    def test_half_closed_client_receives_all_replies(self):
         node, port = self.node()
         redis.Redis(port=node.port).set("large", "x" * (1 << 20))
         with self.connect(port) as link:
             link.sendall(b"SET a 1\r\nGET a\r\n" + b"GET large\r\n" * 5)
-            # Of the connection below, as Python's ssl can't close one side of TLS alone.
+            # Shut down the TCP socket, because Python's ssl module cannot half-close TLS.
             socket.socket.shutdown(link, socket.SHUT_WR)
             heard = link.makefile("rb").read(12 + 5 * ((1 << 20) + 12))
             self.assertEqual(heard[:12], b"+OK\r\n$1\r\n1\r\n")
@@ -133,7 +133,7 @@ class TlsTest(unittest.TestCase):
         with self.assertRaises((ssl.SSLError, OSError)):
             self.connect(port, ssl.TLSVersion.TLSv1_1)
 
-    def test_certificates_are_reloaded_under_way(self):
+    def test_certificates_are_reloaded_at_runtime(self):
         node, port = self.node()
         with self.connect(port) as early:
             self.assertEqual(self.shown_name(early), "node")
@@ -148,7 +148,7 @@ class TlsTest(unittest.TestCase):
             os.replace(third, second)
             os.replace(third_key, second_key)
             os.kill(node.pid, signal.SIGHUP)
-            node.wait_for_log("are read again", 10)
+            node.wait_for_log("Reloaded the TLS certificates", 10)
             with self.connect(port) as late:
                 self.assertEqual(self.shown_name(late), "third")
             early.sendall(b"PING\r\n")
@@ -163,7 +163,7 @@ class TlsTest(unittest.TestCase):
             self.assertEqual(cluster.nodes[0].wait_end(), 1)
             self.assertIn(told, cluster.nodes[0].log())
 
-    def test_a_silent_handshake_holds_nothing_up(self):
+    def test_a_stalled_handshake_blocks_nobody(self):
         _, port = self.node()
         silent = [socket.create_connection(("127.0.0.1", port)) for _ in range(50)]
         for link in silent[:25]:
@@ -173,7 +173,7 @@ class TlsTest(unittest.TestCase):
         for link in silent:
             link.close()
 
-    def test_peers_with_certificates_are_a_cluster_and_others_stay_out(self):
+    def test_only_peers_with_certificates_can_join(self):
         for secret in ({}, {"cluster_secret": "a secret of these nodes"}):
             with Cluster(3, self.directives(tls_peers="yes", **secret)) as cluster:
                 self.assertEqual(redis_cli(cluster.ports[0], "SET", "k", "v"), "OK")

@@ -27,7 +27,7 @@ class TogetherTest(unittest.TestCase):
             queue.multi()
             return queue.incr(one).incr(other).execute()
 
-    def test_keys_go_over_with_their_versions_and_come_back(self):
+    def test_keys_migrate_with_their_versions_in_both_directions(self):
         client = self.client
         client.rpush("bull:mail:wait", *range(1000))
         client.hset("bull:mail:1", "to", "ada")
@@ -80,7 +80,7 @@ class TogetherTest(unittest.TestCase):
         for one in counting:
             one.result()
 
-    def test_counters_go_on_and_another_node_finishes_what_a_killed_one_began(self):
+    def test_counters_work_while_another_node_finishes_an_interrupted_migration(self):
         names = [f"k:{number}" for number in range(5000)]
         self.client.mset({name: name for name in names})
         answers, unknown, done = [], [], threading.Event()

@@ -24,7 +24,8 @@ class TrackingTest(unittest.TestCase):
         return client
 
     def dropped(self, client, last):
-        """The keys that it is told of, up to that one. A repair may tell one twice."""
+        """Returns the invalidated keys, up to the given key. A repair may invalidate a key twice.
+        """
         return {key for _, keys in client.pushes_until(lambda push: last in (push[1] or ())) for key in keys or ()}
 
     def test_every_way_to_change_a_key_invalidates(self):
@@ -43,14 +44,14 @@ class TrackingTest(unittest.TestCase):
             change()
             cache.pushes_until(ALL.__eq__)
 
-    def test_a_write_at_its_node_is_told_before_any_later_reply(self):
+    def test_a_local_write_invalidates_before_any_later_reply(self):
         cache, writers = self.connect("ON", "BCAST"), [self.connect() for _ in range(4)]
         for number in range(1000):
             writers[number % 4].ask("SET", f"k{number}", 1)
             told = cache.pushes()
             self.assertTrue(any(keys is None or f"k{number}" in keys for _, keys in told), number)
 
-    def test_a_death_by_time_invalidates(self):
+    def test_expiry_invalidates(self):
         self.writer.set("k", "v", px=1500)
         cache = self.connect("ON")
         self.assertEqual(cache.ask("GET", "k"), "v")
@@ -93,7 +94,7 @@ class TrackingTest(unittest.TestCase):
         wait_until(lambda: node.info("stats")["tracking_total_keys"] <= 100, 10, "keys are let go")
         self.assertGreaterEqual(sum(len(cache.pushes()) for cache in caches), 900)
 
-    def test_all_is_dropped_where_a_node_hangs_or_dies(self):
+    def test_all_keys_are_invalidated_when_a_node_hangs_or_dies(self):
         cache = self.connect("ON")
         for fault in (self.cluster.nodes[1].pause, self.cluster.nodes[2].kill):
             fault()

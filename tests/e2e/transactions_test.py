@@ -17,7 +17,7 @@ from harness.wait import wait_until
 
 WRITES = 5000
 
-# Sends a queue, and tells when EXEC has begun: the head of its reply is there.
+# This client sends a transaction and reports when the EXEC reply starts to arrive.
 CLIENT = """
 import socket, sys
 port, name, count = int(sys.argv[1]), sys.argv[2], int(sys.argv[3])
@@ -60,7 +60,7 @@ KEYS = {"one partition": [f"{{tag}}{number}" for number in range(5)],
 
 
 class LikeRedisTest(unittest.TestCase):
-    """Random queues, each at another node, and at Debian's redis-server: equal bytes. KINDRED_SEED gives others."""
+    """Compares the replies to random transactions with redis-server. KINDRED_SEED sets the seed."""
 
     ROUNDS = 600
 
@@ -127,19 +127,19 @@ class TransactionsTest(unittest.TestCase):
     def check_whole(self, name):
         wait_until(lambda: self.written(name) == WRITES, 20, f"all of {name} is written")
 
-    def test_its_client_is_killed(self):
+    def test_exec_completes_when_its_client_dies(self):
         for attempt in range(3):
             self.begin(f"killed{attempt}").send_signal(signal.SIGKILL)
             self.check_whole(f"killed{attempt}")
 
-    def test_its_connection_is_ended_by_client_kill(self):
+    def test_exec_completes_after_client_kill(self):
         client = self.begin("ended")
         killer = redis.Redis(port=self.nodes[0].port)
         killer.execute_command("CLIENT", "KILL", "TYPE", "normal")
         client.wait(10)
         self.check_whole("ended")
 
-    def test_what_follows_a_flush_stays(self):
+    def test_writes_after_a_flush_are_kept(self):
         """In one pipeline, as redis-cli --pipe and test suites send it."""
         with socket.create_connection(("127.0.0.1", self.nodes[0].port)) as connection:
             connection.sendall(b"FLUSHALL\r\n" + b"".join(
@@ -148,7 +148,7 @@ class TransactionsTest(unittest.TestCase):
             self.assertEqual({replies.readline() for _ in range(101)}, {b"+OK\r\n"})
         self.assertEqual(self.other.exists(*(f"after:{number}" for number in range(100))), 100)
 
-    def test_its_node_is_told_to_stop(self):
+    def test_exec_completes_during_shutdown(self):
         node = self.nodes[0]
         try:
             with socket.create_connection(("127.0.0.1", node.port)) as connection:
@@ -166,9 +166,9 @@ class TransactionsTest(unittest.TestCase):
 
 
 class ScriptsInQueuesTest(unittest.TestCase):
-    """Each of a queue over several partitions, and of one on a single partition."""
+    """Each test covers a multi-partition and a single-partition transaction."""
 
-    # ARGV: what it tells the log once it runs, and how far it counts.
+    # ARGV holds the message to log on starting and the number of loop iterations.
     SCRIPT = ("redis.call('SET', KEYS[1], 1) redis.log(redis.LOG_WARNING, ARGV[1]) "
               "for i = 1, tonumber(ARGV[2]) do end")
     ENDLESS = 10**15
@@ -185,7 +185,7 @@ class ScriptsInQueuesTest(unittest.TestCase):
         cls.count_a_second = int(count / (time.monotonic() - began))
 
     def begin(self, prefix, count):
-        """The keys of a queue whose script runs now."""
+        """Starts a transaction and returns its keys once its script is running."""
         keys = [prefix + name for name in ("a", "b", "script", "c")]
         connection = self.enterContext(socket.create_connection(("127.0.0.1", self.node.port)))
         connection.sendall(encoded([["MULTI"], ["SET", keys[0], "1"], ["SET", keys[1], "1"],
@@ -194,14 +194,14 @@ class ScriptsInQueuesTest(unittest.TestCase):
         wait_until(lambda: any(f"{prefix} runs" in node.log() for node in self.cluster.nodes), 30, "the leader runs it")
         return keys
 
-    def test_its_connection_is_ended_during_a_script(self):
+    def test_disconnect_during_a_script(self):
         for prefix in ("ended:", "{ended}"):
             with self.subTest(prefix):
                 keys = self.begin(prefix, self.count_a_second // 2)
                 redis.Redis(port=self.node.port).execute_command("CLIENT", "KILL", "TYPE", "normal")
                 wait_until(lambda: self.other.exists(*keys) == len(keys), 20, "all is written")
 
-    def test_its_node_is_told_to_stop_during_a_script(self):
+    def test_shutdown_during_a_script(self):
         self.addCleanup(self.cluster.start)
         queues = [self.begin(prefix, self.count_a_second * 3 // 2) for prefix in ("stopped:", "{stopped}")]
         self.assertEqual(self.node.stop(), 0)

@@ -18,16 +18,16 @@ from harness.wait import wait_for_time, wait_until
 import redis
 
 BASELINE = os.environ.get("KINDRED_BASELINE_SERVER")
-# One more than copies of a key, so that nodes also pass requests on.
+# There is one more node than replicas, so some requests are forwarded.
 NODES = 4
 WRITERS = 6
-# Each node's own copies are compared with the others' all the while.
+# Anti-entropy runs throughout the test.
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "sloppy-quorum": "no",
               "anti-entropy-interval-ms": 500, "request-timeout-ms": 5000}
-REQUESTS_A_SECOND = 60  # a writer
+REQUESTS_A_SECOND = 60  # The rate of each writer.
 MIXED_S = 2.0
 COLLECTIONS = 50
-MANY = 1000  # so many elements lie in records of their own
+MANY = 1000  # A collection of this size stores its elements in separate records.
 
 
 @unittest.skipUnless(BASELINE, "no baseline for rolling upgrades; set KINDRED_BASELINE_SERVER")
@@ -53,7 +53,7 @@ class UpgradeTest(unittest.TestCase):
         wait_for_time(time.time() + MIXED_S)
 
     def roll(self, program, name):
-        """Each node in turn goes on with that program."""
+        """Restarts each node in turn with the given server binary."""
         for node in self.cluster.nodes:
             self.away[node] = math.inf
             self.assertEqual(node.stop(), 0)
@@ -68,7 +68,7 @@ class UpgradeTest(unittest.TestCase):
             self.assert_versions_get_along()
 
     def assert_versions_get_along(self):
-        """Messages pass between them."""
+        """Asserts that nodes of both versions exchange messages."""
         clients = [redis.Redis(port=port, socket_timeout=10) for port in self.cluster.ports]
         with clients[0].pubsub() as listener:
             listener.subscribe("news")
@@ -81,7 +81,7 @@ class UpgradeTest(unittest.TestCase):
         self.assertEqual(failures[:5], [], f"{len(failures)} {when}")
 
     def assert_all_there(self):
-        """Through every node, and then also on each node's own copies."""
+        """Verifies the data through every node, and then in each node's local replicas."""
         keys = [key for writer in self.writers for key in writer.keys()]
         self.assertGreater(len(keys), 100)
         for node in self.cluster.nodes:
@@ -109,7 +109,7 @@ class UpgradeTest(unittest.TestCase):
             self.assertEqual(client.hlen("many"), MANY)
             self.assertEqual(client.hmget("many", "field:0", f"field:{MANY - 1}"), [b"7", str(MANY - 1).encode()])
 
-    def test_up_and_back_under_load(self):
+    def test_upgrade_and_rollback_under_load(self):
         self.let_them_write()
         self.roll(server_program(), "this version")
         self.write_collections()

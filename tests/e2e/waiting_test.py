@@ -1,5 +1,4 @@
-"""Clients that wait for keys on three real nodes: in order, at any node, over the death of the node
-that serves the key, and without a loss where a client goes."""
+"""Tests blocking commands on three nodes: wake-up order, node failures and client disconnects."""
 
 import concurrent.futures
 import contextlib
@@ -78,7 +77,7 @@ class WaitingTest(unittest.TestCase):
         # A client that is silent for 100 ms when its turn comes is passed over.
         self.assertTrue(any(taken_in_order(f"jobs:{attempt}") for attempt in range(3)))
 
-    def test_what_comes_at_once_goes_out_in_the_order_of_arrival(self):
+    def test_a_batch_of_elements_is_served_in_client_arrival_order(self):
         def taken_in_order(key):
             commands = [("BLPOP", key, 0), ("BLMOVE", key, "elsewhere", "LEFT", "LEFT", 0),
                         ("BLPOP", "nothing", key, 0), ("BLMOVE", key, f"{{{key}}}:mine", "LEFT", "LEFT", 0)]
@@ -110,7 +109,7 @@ class WaitingTest(unittest.TestCase):
 
         self.assertGreaterEqual(sum(taken_in_order(f"feed:{attempt}") for attempt in range(6)), 3)
 
-    def test_what_others_leave_of_the_first_key_goes_before_the_second(self):
+    def test_the_first_key_is_drained_before_the_second(self):
         client = self.client(0)
         client.rpush("later", "z")
         for number in range(20):
@@ -148,7 +147,7 @@ class WaitingTest(unittest.TestCase):
         self.assertGreaterEqual(min(times), 0.3)
         self.assertLess(min(times), 0.3 + QUICK_S)
 
-    def test_whatever_makes_the_key_wakes_who_waits(self):
+    def test_any_command_that_creates_the_key_wakes_blocked_clients(self):
         client = self.client(1)
         client.zadd("other", {"a": 1})
         dumped = redis.Redis(port=self.cluster.ports[0]).dump("other")
@@ -210,7 +209,9 @@ class WaitingTest(unittest.TestCase):
                 self.cluster.settle()
 
     def add(self, client, key, members):
-        """Until it is told that it is done: of a node that died the outcome may be unknown."""
+        """Retries until the write is acknowledged, because a node failure can leave its outcome
+        unknown.
+        """
         def added():
             try:
                 client.zadd(key, members)
@@ -221,24 +222,25 @@ class WaitingTest(unittest.TestCase):
                 return False
         wait_until(added, 10, "members are added")
 
-    def test_nothing_is_taken_for_a_client_that_has_gone(self):
+    def test_nothing_is_popped_for_a_disconnected_client(self):
         adder = self.client(0)
         for number in range(60):
-            key = f"jobs:{number}"  # what is put back may come after the next round has begun
+            # Use a new key, because a restored element may arrive during the next round.
+            key = f"jobs:{number}"
             with socket.create_connection(("127.0.0.1", self.cluster.ports[number % 3])) as gone:
                 gone.sendall(f"BZPOPMIN {key} 0\r\n".encode())
                 self.wait_blocked(1)
                 if number % 2 == 0:
                     gone.close()
                     adder.zadd(key, {"job": 1})
-                else:  # both at once: who is there to read it gets it
+                else:  # The write races with the disconnect.
                     adder.zadd(key, {"job": 1})
                     gone.shutdown(socket.SHUT_RDWR)
             self.wait_blocked(0)
             if number % 2 == 0:
                 wait_until(lambda its=key: adder.zscore(its, "job") is not None, 5, f"{key} has its job")
 
-    def test_nothing_is_taken_by_pops_behind_the_wait_of_a_client_that_has_gone(self):
+    def test_queued_pops_of_a_disconnected_client_take_nothing(self):
         client = self.client(0)
         client.rpush("full", "a", "b", "c")
         with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as gone:
@@ -249,7 +251,7 @@ class WaitingTest(unittest.TestCase):
                 self.assertEqual(replies.read(), b"*-1\r\n" * 4 + b"+PONG\r\n")
         self.assertEqual(client.lrange("full", 0, -1), ["a", "b", "c"])
 
-    def test_a_group_gives_nothing_to_a_read_behind_the_wait_of_a_client_that_has_gone(self):
+    def test_queued_group_reads_of_a_disconnected_client_take_nothing(self):
         client = self.client(0)
         client.xgroup_create("feed", "group", mkstream=True)
         entry = client.xadd("feed", {"a": "b"})
@@ -261,7 +263,7 @@ class WaitingTest(unittest.TestCase):
                 self.assertEqual(replies.read(), b"*-1\r\n" * 2)
         self.assertEqual(client.xreadgroup("group", "next", {"feed": ">"}), [["feed", [(entry, {"a": "b"})]]])
 
-    def test_who_sends_no_more_gets_what_is_there_and_does_not_wait(self):
+    def test_a_half_closed_client_gets_available_data_without_blocking(self):
         self.client(0).rpush("full", "a", "b")
         with socket.create_connection(("127.0.0.1", self.cluster.ports[1]), timeout=30) as connection:
             connection.sendall(b"BLPOP full 0\r\n" * 3)
@@ -269,7 +271,7 @@ class WaitingTest(unittest.TestCase):
             with connection.makefile("rb") as replies:
                 self.assertEqual(replies.read().split(), b"*2 $4 full $1 a *2 $4 full $1 b *-1".split())
 
-    def test_a_transaction_over_several_partitions_wakes_once_it_is_whole(self):
+    def test_a_cross_partition_transaction_wakes_clients_after_commit(self):
         for number in range(3):
             waiter = self.waiter(number, "BLPOP", "jobs", 0)
             self.wait_blocked(1)
@@ -280,7 +282,7 @@ class WaitingTest(unittest.TestCase):
             self.assertEqual(queue.execute()[-1], 1)
             self.assertEqual(self.answer_of(waiter, 3), ("jobs", "last"))
 
-    def test_a_transaction_wakes_once_it_is_whole_in_another_database(self):
+    def test_a_transaction_wakes_clients_of_another_database_after_commit(self):
         with redis.Redis(port=self.cluster.ports[0], db=1, socket_timeout=30) as other, \
                 concurrent.futures.ThreadPoolExecutor() as pool:
             for bring in ("MOVE jobs 1", "COPY jobs jobs DB 1"):
@@ -334,7 +336,7 @@ class WaitingTest(unittest.TestCase):
                 self.assertIn(expected, str(answer))
             self.assertEqual(client.execute_command("CLIENT UNBLOCK", number), 0)
 
-    def test_a_node_that_stops_says_so(self):
+    def test_shutdown_is_reported_to_blocked_clients(self):
         waiter = self.waiter(2, "BZPOPMIN", "nothing", 0)
         self.wait_blocked(1)
         self.cluster.nodes[2].stop()
@@ -344,7 +346,7 @@ class WaitingTest(unittest.TestCase):
         items = 5000
         consumers = 200
         taken = [[] for _ in range(consumers)]
-        unknown = []  # a node that has too much to do may not say what became of a request
+        unknown = []  # An overloaded node may leave a request's outcome unknown.
 
         def consume(number):
             client = redis.Redis(port=self.cluster.ports[number % 3], socket_timeout=60)
@@ -379,7 +381,7 @@ class WaitingTest(unittest.TestCase):
         self.assertEqual(len(all_taken), len(set(all_taken)), "none is taken twice")
         self.assertLessEqual(len(added - set(all_taken)), len(unknown), "none is lost")
 
-    def test_who_waits_has_it_within_milliseconds(self):
+    def test_blocked_clients_wake_within_milliseconds(self):
         adder = self.client(0)
         latencies = []
         for number in range(100):

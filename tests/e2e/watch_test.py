@@ -18,7 +18,7 @@ class WatchTest(unittest.TestCase):
         cls.cluster.start()
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
 
-    def test_a_write_at_another_node_in_between_ends_it(self):
+    def test_a_write_on_another_node_aborts_exec(self):
         mine, other, _ = self.clients
         mine.set("k", "1")
         with mine.pipeline() as pipeline:
@@ -30,7 +30,7 @@ class WatchTest(unittest.TestCase):
                 pipeline.execute()
         self.assertEqual(other.get("k"), b"2")
 
-    def test_without_one_the_queue_runs_whole(self):
+    def test_exec_succeeds_without_a_conflicting_write(self):
         mine, other, _ = self.clients
         mine.set("whole", "1")
         with mine.pipeline() as pipeline:
@@ -103,7 +103,7 @@ class WatchTest(unittest.TestCase):
         self.assertEqual([int(value) for value in self.clients[1].mget(accounts)],
                          [100 - INCREMENTS, 100 + INCREMENTS, 100])
 
-    def test_a_write_to_any_watched_key_ends_it(self):
+    def test_a_write_to_any_watched_key_aborts_exec(self):
         mine, other, _ = self.clients
         mine.mset({"{w}a": "1", "{w}b": "1"})
         with mine.pipeline() as pipeline:
@@ -116,7 +116,7 @@ class WatchTest(unittest.TestCase):
                 pipeline.execute()
         self.assertEqual(other.mget("{w}a", "{w}b", "{w}c"), [b"1", b"2", None])
 
-    def test_a_watched_queue_may_write_other_partitions(self):
+    def test_a_watched_transaction_can_write_other_partitions(self):
         mine, other, _ = self.clients
         mine.mset({"{tag}a": "1", "elsewhere": "1"})
         with mine.pipeline() as pipeline:
@@ -127,6 +127,6 @@ class WatchTest(unittest.TestCase):
             self.assertEqual(pipeline.execute(), [True, True])
         self.assertEqual(other.mget("{tag}a", "elsewhere"), [b"2", b"2"])
 
-    def test_a_watched_key_of_another_partition_guards_the_queue(self):
+    def test_a_watched_key_of_another_partition_guards_the_transaction(self):
         redis_cli(self.cluster.ports[0], stdin="WATCH {x}a {y}b\nSET {y}b 1\nMULTI\nSET {x}a 1\nEXEC\n")
         self.assertIsNone(self.clients[1].get("{x}a"))

@@ -1,8 +1,7 @@
-"""Many workers a node, many kinds of requests at once: what the thread sanitizer is to see.
+"""Runs mixed concurrent requests on multi-worker nodes, for the thread sanitizer.
 
-The gate runs this on the release build as well, for the same order of things at full speed. What
-counts is that no node ends before it is told to, and that all then end in order. On a busy machine
-a sanitized node may be too slow for its neighbours, so errors of quorums are no failure here.
+The test also runs on the release build. No node may crash, and all must stop cleanly. Quorum errors
+are allowed, because a sanitized node can be very slow.
 """
 
 import re
@@ -60,7 +59,7 @@ class Operator(threading.Thread):
         client.pipeline(transaction=True).set("operated", "1").incr("operated").execute()
         if self.rounds % 5 == 4:
             client.flushall()
-        # A connection a round, so that they come and go at every worker.
+        # Reconnect in each round, so that every worker opens and closes connections.
         client.connection_pool.disconnect()
 
     def finish(self):

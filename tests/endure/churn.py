@@ -1,6 +1,7 @@
-"""A day's worth of jobs through one queue of three nodes, at full speed: it must leave disk and memory as
-they were. Logs and caches, which are bounded, fill up meanwhile. So what is left is measured after a restart;
-of a run that is long enough for them to be full, the second half is held against the first, too."""
+"""Checks that a day's worth of queue jobs does not increase disk or memory use on three nodes.
+Usage is measured after a restart, to exclude bounded logs and caches. If the run is long enough to
+fill those, its second half is also compared with its first.
+"""
 
 import argparse
 import contextlib
@@ -16,9 +17,9 @@ from harness.cluster import Cluster, redis_cli  # noqa: E402
 from harness.memory import resident_bytes  # noqa: E402
 
 BACKLOG = 50  # the queue is never empty, and so never deleted
-WAVE = 50_000  # of so many jobs,
-PILED = 5_000  # these come before any goes;
-AT_ONCE = 50  # with the others the consumer keeps up, so many at a time
+WAVE = 50_000  # The number of jobs in a wave.
+PILED = 5_000  # The jobs that each wave pushes before it pops any.
+AT_ONCE = 50  # The batch size in which the remaining jobs are pushed and popped.
 PUSH, POP = command([b"LPUSH", b"mylist", b"j" * 100]), command([b"RPOP", b"mylist"])
 GROWTH_MAX = 1.25
 JOBS_TO_FILL_CACHES = 25_000_000
@@ -68,7 +69,7 @@ def churn(cluster, jobs):
 
 def main():
     parser = argparse.ArgumentParser(prog="./kindred endure churn", description=__doc__)
-    parser.add_argument("--jobs", type=int, default=100_000_000, help="each is pushed and popped")
+    parser.add_argument("--jobs", type=int, default=100_000_000, help="number of jobs to push and pop")
     jobs = parser.parse_args().jobs
     if jobs < 20 * WAVE:
         parser.error(f"fewer than {20 * WAVE} jobs show nothing")

@@ -1,4 +1,4 @@
-"""A client that may ask again before it is answered, and never sends anything twice by itself."""
+"""A client that supports pipelining and never retries a request implicitly."""
 
 import asyncio
 import collections
@@ -6,7 +6,8 @@ import time
 
 from harness.side_by_side import encoded
 
-TIMEOUT_S = 6  # some halts are shorter, so that late answers are heard, and some longer
+# Node pauses are both shorter and longer than this, to cover late replies and timeouts.
+TIMEOUT_S = 6
 PAUSE_AFTER_AN_ERROR_S = 0.05
 NOT_APPLIED = ("refused", "LOADING", "NOREPLICAS", "TRYAGAIN", "UNBLOCKED")
 MAYBE_APPLIED = ("broken", "NOQUORUM")
@@ -35,7 +36,7 @@ async def read_reply(reader):
 
 
 class Client:
-    """Stays with its node. `record(node, asked, failure)` hears of every request's end."""
+    """A client of one node. It calls `record(node, asked, failure)` when each request ends."""
 
     def __init__(self, node, record):
         self._node, self._record = node, record

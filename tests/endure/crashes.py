@@ -1,5 +1,6 @@
-"""Three nodes are killed and lose power under load, round after round; in some rounds a write log is damaged too.
-Nothing that was acknowledged may be lost. The seed decides what each round does, not what is under way just then."""
+"""Repeatedly kills three nodes under load, simulates power failures and corrupts write logs. No
+acknowledged write may be lost. The seed determines the faults, but not the requests in flight.
+"""
 
 import argparse
 import collections
@@ -20,9 +21,10 @@ from harness.disk import ShimmedDisk  # noqa: E402
 from harness.process import ServerFailed  # noqa: E402
 from harness.wait import wait_for_time, wait_until  # noqa: E402
 
-HARMS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, **dict.fromkeys(DAMAGES, 1)}  # how often
+# The relative frequency of each fault.
+HARMS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, **dict.fromkeys(DAMAGES, 1)}
 BUFFER_BYTES = (4096, 16384, 65536, 64 << 20)
-# Anti-entropy is off: it would mend a loss before anybody has looked.
+# Anti-entropy is off, because it would repair a loss before the test could detect it.
 DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16, "anti-entropy-interval-ms": 0}
 WRITE_QUORUM = 2
 TIMEOUT_S = 60
@@ -39,7 +41,7 @@ Finding = collections.namedtuple("Finding", "promise harm text")
 
 
 class Crashes:
-    """A cluster and its ledger, for as long as nothing is found. A context manager."""
+    """A context manager for a cluster and its ledger, which are reused until a check fails."""
 
     def __init__(self, seed, durability, tally, buffer_bytes=BUFFER_BYTES):
         self._seed, self._tally, self._buffer_bytes = seed, tally, buffer_bytes
@@ -58,7 +60,7 @@ class Crashes:
         self.cluster.destroy()
 
     def round(self, number, harms):
-        """Returns what was found."""
+        """Runs one round and returns the problems found."""
         self._chance = random.Random(f"{self._seed}:{number}")
         self._harm, = self._chance.choices(harms, [HARMS[harm] for harm in harms])
         self._findings = []
@@ -93,10 +95,12 @@ class Crashes:
             more = f" (and {len(cases) - 1} more)" if len(cases) > 1 else ""
             self._findings.append(Finding(promise, self._harm, cases[0] + more))
 
-    # ---- harm ----
+    # ---- faults ----
 
     def _launch(self, node):
-        """Each run has settings of its own. Without the read cache, what was handed over is read from the engine."""
+        """Starts a node with new settings. Without the read cache, flushed data is read from the
+        engine.
+        """
         setting, choose = "--storage-engine-setting", self._chance.choice
         node.start([setting, "buffer-bytes", str(choose(self._buffer_bytes)),
                     setting, "read-cache-bytes", str(choose((0, 128 << 20))), "--workers", str(choose((1, 1, 2)))])
@@ -111,17 +115,19 @@ class Crashes:
     def _crash(self, nodes):
         self._find("runs", [f"{node.name} ended by itself: {node.log()[-1000:]}" for node in nodes if not node.alive()])
         for node in filter(lambda node: node.alive(), nodes):
-            node.pause()  # so all end at one moment
+            node.pause()  # Pausing first makes all nodes stop at the same moment.
         for node in nodes:
             node.kill()
 
     def _cut_power(self, nodes):
-        """A kill leaves what was not synced: a later round's cut takes it, if it still isn't."""
+        """Discards unsynced data, including any that survived a kill in an earlier round."""
         if not self._harm.startswith("kill"):
             self._tally["cuts that took bytes"] += sum(self._disks[node].lose_unsynced() > 0 for node in nodes)
 
     def _crash_under_load(self, victims, chances):
-        """In half of the rounds one goes ahead. What is written then has no copy to spare."""
+        """Crashes nodes under load. In half of the rounds one crashes early, so later writes have
+        no spare replica.
+        """
         load = Load(self._ledger, self._nodes, chances)
         try:
             load.wait_for(self._chance.randint(20, 400))
@@ -147,7 +153,7 @@ class Crashes:
         self._tally["crashes at a start"] += len(nodes)
 
     def _damage(self, nodes, chance):
-        """Of the first that has a log; returns that node."""
+        """Corrupts the log of the first node that has one, and returns that node."""
         for node in nodes:
             if done := damage(node, self._harm, chance):
                 self._damaged_log, self._how_damaged = done
@@ -158,7 +164,7 @@ class Crashes:
     # ---- checks ----
 
     def _own_copies(self):
-        """For each place what the three hold."""
+        """Returns the three replicas' values for each key or field."""
         return list(zip(*(self._ledger.read(node, "LOCAL") for node in self._nodes)))
 
     @staticmethod
@@ -167,7 +173,7 @@ class Crashes:
                 f"and should be {' or '.join(sorted(map(told, place.may_hold)))}")
 
     def _check_copies(self, damaged):
-        """Before any read has repaired them."""
+        """Checks the replicas before read repair can change them."""
         copies = list(zip(self._ledger.places, self._own_copies()))
         self._find("copies", [self._case(place, *held) for place, held in copies
                               if sum(each in place.may_hold for each in held) < WRITE_QUORUM - bool(damaged)])
@@ -191,7 +197,7 @@ class Crashes:
                              if held not in place.may_hold])
 
     def _check_repair(self):
-        """Returns what all hold."""
+        """Checks that the replicas converge and returns their contents."""
         def is_repaired():
             replies = [ask(node, ("RING", "REPAIR"))[0] for node in self._nodes]
             return all(isinstance(reply, list) and all(b"complete" in row for row in reply) for reply in replies)
@@ -213,8 +219,9 @@ class Crashes:
 
 
 def play(seed, rounds, tally, harms=tuple(HARMS), durability="group", buffer_bytes=BUFFER_BYTES, keep=None):
-    """Yields each round's findings. After one that found something a new cluster goes on.
-    `keep`: a directory for the files of such a round."""
+    """Yields the problems of each round, and starts a new cluster after a failed round. `keep` is a
+    directory in which to save a failed round's files.
+    """
     number = 0
     while number < rounds:
         with Crashes(seed, durability, tally, buffer_bytes) as crashes:
@@ -233,9 +240,9 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred endure crashes", description=__doc__)
     parser.add_argument("--rounds", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--harm", choices=HARMS, action="append", help="only this kind; may be repeated")
+    parser.add_argument("--harm", choices=HARMS, action="append", help="inject only this fault; may be repeated")
     parser.add_argument("--durability", choices=("group", "async", "none"), default="group",
-                        help="with another than group, cuts of power must show losses")
+                        help="durability mode; power failures lose writes unless it is group")
     parser.add_argument("--keep", type=pathlib.Path, help="a directory for the files of rounds that fail")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)

@@ -1,4 +1,4 @@
-"""Writers that keep book of what was acknowledged, and so know what each of their places may hold."""
+"""Writers that record acknowledgements to track the valid values of each key or field (a place)."""
 
 import itertools
 import threading
@@ -6,8 +6,8 @@ import threading
 import redis
 
 WRITERS = 6
-STRINGS, COUNTERS, FIELDS = 12, 3, 50  # of each writer
-HASH = "hash"  # has the fields of all writers: from 256 on it is stored element by element
+STRINGS, COUNTERS, FIELDS = 12, 3, 50  # These counts are per writer.
+HASH = "hash"  # All writers share this hash. From 256 fields on, each field is stored separately.
 WHOLE_FIELDS = 260
 PIPELINE_MAX = 8
 TIMEOUT_S = 60
@@ -37,12 +37,12 @@ def ask(node, *commands):
 
 
 def is_for_lack_of_members(reply, errors=("NOREPLICAS", "NOQUORUM")):
-    """So also where one was taken for down while the machine stood still."""
+    """Returns whether the error reports too few nodes, which a machine stall can also cause."""
     return isinstance(reply, Exception) and str(reply).startswith(errors)
 
 
 class String:
-    """A place: one writer has it, and what it holds is a tuple of siblings."""
+    """A string key with a single writer. Its value is a tuple of siblings."""
 
     WEIGHT, REMOVALS, SIZES = 4, 0.15, (10, 100, 3000)
 
@@ -127,14 +127,14 @@ class Counter:
 
 
 def told(held):
-    """Of a value its number."""
+    """Abbreviates values to their numbers for reports."""
     if isinstance(held, Exception):
         return str(held)
     return "+".join(value.partition(b":")[0].decode("ascii", "replace") for value in held) or "nothing"
 
 
 class Ledger:
-    """All places, over the life of a cluster."""
+    """Tracks all keys and fields for the lifetime of a cluster."""
 
     def __init__(self):
         self.shares = [[WholeHash(f"whole:{writer}"),
@@ -152,14 +152,15 @@ class Ledger:
             place.acknowledge(reply)
 
     def read(self, node, *options):
-        """What each place holds as that node tells it, or an error."""
+        """Reads each key or field through the node and returns its value or error."""
         replies = ask(node, *((*place.read, *options) for place in self.places))
         return [reply if isinstance(reply, Exception) else tuple(reply[1]) for reply in replies]
 
 
 class Load:
-    """All writers, each at one node, until it is stopped or their node is gone. A place whose write has failed is
-    left alone: that write may take effect late, also behind the next one."""
+    """Runs each writer against one node until it is stopped or the node dies. A key or field is not
+    written again after a failed write, which could still take effect later.
+    """
 
     def __init__(self, ledger, nodes, chances):
         self.acknowledged = 0
@@ -174,7 +175,7 @@ class Load:
             writer.start()
 
     def wait_for(self, writes):
-        """Until so many more are acknowledged."""
+        """Waits until the given number of further writes is acknowledged."""
         with self._changed:
             wanted = self.acknowledged + writes
             if not self._changed.wait_for(lambda: self.acknowledged >= wanted, TIMEOUT_S):
@@ -203,7 +204,8 @@ class Load:
     def _note(self, place, reply):
         if isinstance(reply, Exception):
             self._last_error = reply
-            if not is_for_lack_of_members(reply, ("NOREPLICAS",)):  # which applied nothing
+            # NOREPLICAS means that nothing was written.
+            if not is_for_lack_of_members(reply, ("NOREPLICAS",)):
                 self._failed.add(place)
             return
         if not place.acknowledge(reply):

@@ -1,5 +1,6 @@
-"""What a bad device does to the write log of a node that is down (plugins/buffer/write_log.cc has the format).
-Left out is what no reader can tell from a crash: docs/design/engines.md."""
+"""Corrupts the write log of a stopped node. plugins/buffer/write_log.cc defines the format. Damage
+that is indistinguishable from a crash is excluded (docs/design/engines.md).
+"""
 
 import collections
 import struct
@@ -28,14 +29,16 @@ def records_in(content):
 
 
 def shows_a_flip(content, record):
-    """Whether no sector's part of it is zeros, or becomes so by one bit."""
+    """Returns whether a bit flip is detectable: no sector's share of the data may be within one bit
+    of all zeros.
+    """
     cuts = [record.begin, *range(record.begin - record.begin % SECTOR_BYTES + SECTOR_BYTES, record.end, SECTOR_BYTES),
             record.end]
     return all(int.from_bytes(content[begin:end]).bit_count() > 1 for begin, end in zip(cuts, cuts[1:]))
 
 
 def stretches(content, kind):
-    """Where that may be done, as (begin, end)."""
+    """Returns the (begin, end) byte ranges that are eligible for this kind of damage."""
     records = records_in(content)
     vouched = max((record.synced for record in records), default=0)
     if vouched <= FILE_HEAD_BYTES:
@@ -51,8 +54,9 @@ def stretches(content, kind):
 
 
 def damage(node, kind, chance):
-    """Harms the newest log that has some records. Returns its name and what was done; None where there is none.
-    After a cut of power all records that are there had been synced."""
+    """Corrupts the newest log that has records. Returns its name and the damage, or None if there
+    is no such log. After a power failure, all remaining records count as synced.
+    """
     for path in reversed(logs_of(node)):
         content = bytearray(path.read_bytes())
         if not (places := stretches(content, kind)):

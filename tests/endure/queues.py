@@ -12,7 +12,7 @@ from client import Failed
 
 PRODUCERS = 20
 CONSUMERS = 20
-WAITING_MAX = 2000  # producers hold back beyond it
+WAITING_MAX = 2000  # Producers pause when the backlog exceeds this size.
 DRAIN_TIMEOUT_S = 120
 
 

@@ -37,8 +37,8 @@ def main():
     parser.add_argument("workload", choices=WORKLOADS)
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--rate", type=float, default=20,
-                        help="requests a second of each client, answered or not (20); 0: full speed")
-    parser.add_argument("--fault", choices=RING_FAULTS, action="append", help="only this kind; may be repeated")
+                        help="requests per second per client (default 20), or 0 for no limit")
+    parser.add_argument("--fault", choices=RING_FAULTS, action="append", help="inject only this fault; may be repeated")
     parser.add_argument("--engine", default="rocksdb")
     options = parser.parse_args()
     if options.minutes < 0.5:

@@ -1,4 +1,4 @@
-"""One run: its time, its pace, its faults, and what was promised of it."""
+"""Controls the duration, request rate, faults and checks of one endurance run."""
 
 import asyncio
 import collections
@@ -21,7 +21,7 @@ class Trial:
         self._cluster, self._seconds = cluster, seconds
         self._began = time.monotonic()
         self._running_since = dict.fromkeys(cluster.nodes, self._began)
-        self._asked = collections.Counter()  # of running nodes, by the minute
+        self._asked = collections.Counter()  # Requests sent to running nodes, per minute.
         self._answered = collections.Counter()
         self._failures = collections.Counter()
 
@@ -55,7 +55,7 @@ class Trial:
                 tasks.create_task(drive(client))
 
     def do_harm(self, faults):
-        """To one node at a time, until each has had each fault, and again. Wants a thread of its own."""
+        """Injects each fault into each node in turn, repeatedly. Call this on a separate thread."""
         nodes = self._cluster.nodes
         for turn, away_s in enumerate(itertools.cycle(AWAY_S)):
             if self.now_s() + QUIET_S + away_s > self._seconds:

@@ -1,4 +1,4 @@
-# libFuzzer programs: one folder a decoder, with its corpus beside it. Preset fuzz; `./kindred fuzz`.
+# libFuzzer programs: one folder for each decoder and its corpus. Run them with `./kindred fuzz`.
 if(NOT KINDRED_FUZZ)
   return()
 endif()

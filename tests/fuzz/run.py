@@ -45,7 +45,7 @@ def fuzz(name, program, kept, seconds):
 
 def main():
     parser = argparse.ArgumentParser(prog="./kindred fuzz")
-    parser.add_argument("--seconds", type=int, default=60, help="for each fuzzer")
+    parser.add_argument("--seconds", type=int, default=60, help="run time for each fuzzer")
     parser.add_argument("name", nargs="*")
     arguments = parser.parse_args()
     build()

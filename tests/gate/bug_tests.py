@@ -1,4 +1,4 @@
-"""Deliberate bugs that tests catch, not the simulator: the lines of the seeds' file that say `test`.
+"""Checks the planted bugs marked `test` in the seeds file, which the simulator does not catch.
 
 Each names a test program and a filter: with the bug switched on (KINDRED_BUG) it must fail, without
 it pass. Only programs of the preset bug-bank have the bugs compiled in.
@@ -26,14 +26,14 @@ def known():
 
 
 def without_a_test():
-    """Of the bugs of scripts, which the simulator does not know."""
+    """Returns the planted script bugs that lack a test. The simulator does not cover them."""
     planted = {bug for path in (ROOT / "server").rglob("*.cc")
                for bug in re.findall(r"KINDRED_SCRIPT_BUG\(\s*(\w+)\)", path.read_text())}
     return sorted(planted - {bug for bug, _, _ in known()})
 
 
 def run(log, programs):
-    """`programs` maps a program's name to its path. The tally: one a bug."""
+    """Returns a tally with one result per bug. `programs` maps program names to paths."""
     total = Tally()
     for bug in without_a_test():
         log.write(f"{bug:28} HAS NO TEST")

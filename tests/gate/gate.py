@@ -32,7 +32,6 @@ SIMULATOR_RUNS = (
 )
 E2E_JOBS = 3  # The tests wait for about half of their time, and each has its own ports and directories.
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]
-# Exhaustive searches ask nothing of memory that shorter tests don't ask.
 ASAN = "asan-ubsan"
 # Tests of the tree itself run once, in the release build.
 NOT_OF_THE_TREE = ["--label-exclude", "tree"]
@@ -75,7 +74,7 @@ def ctest_programs(preset, *selection):
 
 
 def test_paths(preset, names):
-    """Test program -> where it lies."""
+    """Returns the path of each test program by name."""
     return {name: next((ROOT / "build" / preset / "tests").rglob(name)) for name in names}
 
 
@@ -121,13 +120,18 @@ def stage_format(log):
     return total + tally.of_exit_code(runner.run(log, ["shellcheck", *scripts])[0])
 
 
+def stage_docs(log):
+    """Builds the documentation into build/site, and fails on links to missing pages."""
+    return tally.of_exit_code(runner.run(log, [PYTHON, "-m", "mkdocs", "build", "--strict"])[0])
+
+
 def stage_build(log):
     """The release build."""
     return tally.of_exit_code(0 if build(log, "release") else 1)
 
 
 def stage_units(log):
-    """Units, engine conformance, scenarios, structure: everything CTest knows."""
+    """Runs all CTest tests: unit, engine conformance, scenario and structure."""
     if not build(log, "release"):
         return Tally(failed=1)
     return ctest(log, "release")
@@ -140,7 +144,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """360 seeds of the simulator, each the life of a cluster with faults."""
+    """Simulates a cluster with faults for 360 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     return sum((simulate(log, "release", ["--seeds", seeds * factor, "--seconds", 30, *clients])
@@ -160,7 +164,7 @@ def stage_compilers(log):
 
 
 def stage_bug_bank(log):
-    """Every deliberate bug is caught at its known seed, or by its test."""
+    """Checks that each planted bug is caught by its recorded seed or test."""
     if configure(log, "bug-bank") != 0:
         return Tally(failed=1)
     if "kindred-sim" not in known_targets(log, "bug-bank"):
@@ -173,7 +177,7 @@ def stage_bug_bank(log):
 
 
 def stage_e2e(log):
-    """A real cluster under real clients."""
+    """Runs the end-to-end tests with real servers and clients."""
     if not build(log, "release"):
         return Tally(failed=1)
     if not program("release", "kindred-server").exists():
@@ -183,7 +187,7 @@ def stage_e2e(log):
 
 
 def stage_instructions(log):
-    """Instructions and syscalls an operation, against the stored baseline."""
+    """Compares instructions and system calls per operation with the baseline."""
     if not build(log, "release"):
         return Tally(failed=1)
     baseline = ROOT / "bench" / "baselines" / "instructions.json"
@@ -228,6 +232,7 @@ def stage_tsan(log):
 
 DEFAULT_STAGES = {
     "format": stage_format,
+    "docs": stage_docs,
     "build": stage_build,
     "units": stage_units,
     "simulator": stage_simulator,
@@ -257,7 +262,7 @@ def run_stage(name):
     log.close()
     if result.failed:
         print("\n".join(log.tail()))
-        print(f"   whole log: {log.path.relative_to(ROOT)}")
+        print(f"   full log: {log.path.relative_to(ROOT)}")
     print(f"   {name}: {result} in {time.monotonic() - started:.0f} s", flush=True)
     return result
 
@@ -271,7 +276,7 @@ def main(arguments):
         arguments = list(STAGES)
     unknown = [name for name in arguments if name not in STAGES]
     if unknown:
-        print(f"unknown stage {unknown[0]}; there are: {' '.join(STAGES)}", file=sys.stderr)
+        print(f"unknown stage {unknown[0]}; choose from: {' '.join(STAGES)}", file=sys.stderr)
         return 2
     total = Tally()
     for name in arguments or DEFAULT_STAGES:

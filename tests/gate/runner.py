@@ -1,4 +1,4 @@
-"""Runs one command of a stage: everything into its log, a sign of life on the terminal."""
+"""Runs a test stage's commands, logging their output and showing progress."""
 
 import os
 import pathlib
@@ -13,7 +13,7 @@ SECONDS_BETWEEN_SIGNS_OF_LIFE = 15
 
 
 class Log:
-    """The log of one stage, shown as it grows: each line on a terminal, now and then elsewhere."""
+    """A stage's log. Every line is echoed on a terminal; otherwise only occasional lines are."""
 
     def __init__(self, stage):
         RESULTS.mkdir(parents=True, exist_ok=True)

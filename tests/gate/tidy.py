@@ -1,12 +1,10 @@
-"""clang-tidy over the product's sources, skipping what was clean with the same bytes before.
+"""Runs clang-tidy on the product, skipping unchanged sources that passed before.
 
-Nearly all of its time goes into the standard library's headers, so it looks at sources joined as builds join
-them: a room takes little longer than one. Each source is parsed by itself too, which shows that it includes what it
-uses.
+Standard headers dominate the run time, so sources are checked as unity files. Each source is also
+parsed alone, to verify its includes.
 
-What makes a result: the source's own bytes, those of the project's headers that it includes, over others
-too, the command, .clang-tidy, and clang-tidy's version. Their hash names an empty file in the cache, which
-lives outside the checkout so that a fresh clone gains from it.
+The cache key hashes the source, its transitive project headers, the command, .clang-tidy and the
+clang-tidy version. The cache is outside the checkout, so fresh clones can use it.
 """
 
 import concurrent.futures
@@ -61,16 +59,17 @@ class Files:
         self._known = {}
 
     def _read(self, path):
-        """(hash, included paths); nothing of what is not the project's."""
+        """Returns (hash, included paths). Files outside the project are ignored."""
         if path not in self._known:
             full = ROOT / path
             data = full.read_bytes() if full.is_file() else b""
-            data = data.replace(os.fsencode(ROOT) + b"/", b"")  # joined sources name their parts in full
+            # Unity files include their sources by absolute path.
+            data = data.replace(os.fsencode(ROOT) + b"/", b"")
             self._known[path] = (hashlib.sha256(data).hexdigest(), INCLUDE.findall(data.decode(errors="replace")))
         return self._known[path]
 
     def with_headers(self, path):
-        """{path: hash} of it and of all that it includes."""
+        """Returns {path: hash} for the file and everything it includes."""
         found, left = {}, [path]
         while left:
             one = left.pop()
@@ -89,7 +88,7 @@ def fingerprints():
     result = []
     for path, options, command in checks():
         digest = hashlib.sha256()
-        # The checkout's own place must not matter.
+        # The fingerprint must not depend on the checkout's path.
         digest.update((version + settings + " ".join(options + command).replace(str(ROOT), "")).encode())
         for name, content in sorted(files.with_headers(path).items()):
             digest.update((name + content).encode())

@@ -13,7 +13,7 @@ from harness.wait import wait_until
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY = "Ready to accept connections"
 READY_TIMEOUT_S = 30
-SEEDS_MAX = 64  # a server takes no more
+SEEDS_MAX = 64  # The most seed addresses that a server accepts.
 
 
 def server_program():
@@ -50,7 +50,7 @@ class Node(Process):
         return self._program
 
     def use_program(self, program):
-        """From the next start on: the server of another version, say."""
+        """Sets the server binary to use from the next start."""
         self.command[self.command.index(self._program)] = self._program = str(program)
 
     def wait_ready(self, timeout_s=READY_TIMEOUT_S):
@@ -66,7 +66,7 @@ class Cluster:
     ports: the client port and the peer port of each node; free ones by default.
     """
 
-    USUAL = {}  # directives of all clusters of this process, unless they say otherwise
+    USUAL = {}  # The default directives for all clusters in this process.
 
     def __init__(self, size, directives=None, prefix=(), ready_timeout_s=READY_TIMEOUT_S, ports=None):
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-"))
@@ -116,7 +116,9 @@ class Cluster:
         wait_until(self._all_see_all, self._ready_timeout_s, "every node sees every other")
 
     def wait_for_members(self, node, count):
-        """Until that node sees so many up. Where it never does, the error tells how all nodes are."""
+        """Waits until the node sees the given number of members up. The timeout error describes
+        every node's state.
+        """
         try:
             wait_until(lambda: f"members_up:{count}" in redis_cli(node.port, "INFO", "kindred").splitlines(), 30,
                        f"{node.name} sees {count} members up")

@@ -1,4 +1,4 @@
-"""A cluster whose network can be cut while all nodes run. It needs no root."""
+"""A cluster that can simulate network partitions without root."""
 
 import asyncio
 import contextlib
@@ -28,7 +28,8 @@ class CuttableCluster(Cluster):
         super().__init__(size, directives)
 
     def cut_off(self, nodes):
-        """What these and the others send each other is lost, and no connection is closed to tell them."""
+        """Silently drops traffic between these nodes and the others, without closing connections.
+        """
         self._cut_off = {self._hosts[node] for node in nodes}
 
     def heal(self):

@@ -1,4 +1,4 @@
-"""Disks that break: a small file system, and a library preloaded into a node."""
+"""Simulates disk faults with a small file system or a preloaded library."""
 
 import os
 import pathlib
@@ -22,7 +22,7 @@ class SmallDisk:
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size_mib}m", "tmpfs", folder], check=True)
 
     def fill(self, leave_mib):
-        """Takes all space but so much."""
+        """Fills the disk, leaving only the given amount free."""
         state = os.statvfs(self._folder)
         size = state.f_bavail * state.f_frsize - leave_mib * MIB
         with (self._folder / "ballast").open("wb") as ballast:
@@ -32,7 +32,7 @@ class SmallDisk:
         (self._folder / "ballast").unlink()
 
     def turn_read_only(self, is_read_only):
-        """Possible while no file on it is open for writing."""
+        """Makes the disk read-only. No file may be open for writing."""
         mode = "ro" if is_read_only else "rw"
         subprocess.run(["mount", "-o", f"remount,{mode}", self._folder], check=True)
 
@@ -46,7 +46,7 @@ class _File:
     def __init__(self):
         self.size = 0
         self.written = []  # (begin, end), since the last sync began
-        self.syncing = 0  # so many of them came before the sync that is under way
+        self.syncing = 0  # The number of written ranges that the current sync covers.
 
     def lose_unsynced(self, path):
         lost = max(0, os.path.getsize(path) - self.size)
@@ -62,14 +62,14 @@ class _File:
 
 
 def _rename(files, old, new):
-    """A file, or a directory with all that is in it."""
+    """Records the renaming of a file or a directory tree."""
     files[new] = files.pop(old, _File())
     for path in [path for path in files if path.startswith(old + "/")]:
         files[new + path[len(old):]] = files.pop(path)
 
 
 class ShimmedDisk:
-    """What tests/disk_shim does to one node's files. Make it before the node starts."""
+    """Controls tests/disk_shim for one node. Create it before the node starts."""
 
     def __init__(self, node):
         library = pathlib.Path(os.environ.get("KINDRED_DISK_SHIM")
@@ -82,7 +82,7 @@ class ShimmedDisk:
                             f"KINDRED_SHIM_JOURNAL={self._journal}"]
 
     def turn(self, state):
-        """full, read-only, failing or sound."""
+        """Sets the disk's state: full, read-only, failing or sound."""
         aside = self._control.with_suffix(".new")
         aside.write_text(state)
         aside.rename(self._control)
@@ -92,8 +92,9 @@ class ShimmedDisk:
                    for line in self._journal.read_text().splitlines())
 
     def lose_unsynced(self):
-        """As a loss of power would: takes from the files of a killed node what was never synced.
-        Returns how many bytes that were."""
+        """Simulates a power failure by discarding a killed node's unsynced data. Returns the bytes
+        discarded.
+        """
         files = {}
         self._journal.touch()  # the node may have ended before its first write
         for line in self._journal.read_text().splitlines():
@@ -111,7 +112,7 @@ class ShimmedDisk:
                 del file.written[:file.syncing]
                 file.syncing = 0
         lost = sum(file.lose_unsynced(path) for path, file in files.items() if os.path.isfile(path))
-        # What is left is on the device, also where the next run opens it for writing and never syncs it.
+        # The remaining data is durable, even if the next run opens the file and never syncs it.
         self._journal.write_text("".join(f"synced {path.stat().st_size} {path}\n"
                                          for path in self._node.data.rglob("*") if path.is_file()))
         return lost

@@ -1,11 +1,11 @@
-"""Hashes and sets of each size that is stored in a way of its own, and what they are to hold."""
+"""Tracks the expected contents of hashes and sets in each storage layout."""
 
 import redis
 from harness.wait import wait_until
 
-SMALL = 5  # one record
-LARGE = 3000  # records of their own
-HUGE = 70_000  # from 65,536 elements on, a key takes other ways between disks and nodes
+SMALL = 5  # The collection is stored in one record.
+LARGE = 3000  # The elements are stored in separate records.
+HUGE = 70_000  # Storage and replication use different code paths from 65,536 elements on.
 BATCH = 5000
 
 
@@ -27,8 +27,10 @@ class KnownCollections:
                 self._add(_client(node), key, [f"old:{number}" for number in range(begin, min(size, begin + BATCH))])
 
     def change(self, node, may_be_unknown=False):
-        """In each key one element is added, one written again and one removed. `may_be_unknown`: a key's change is sent
-        once more where its outcome is, as it may be while the key's N falls to W (docs/keyspaces.md)."""
+        """Adds, rewrites and removes one element in each key. With `may_be_unknown`, retries a
+        change whose outcome is unknown, which can happen while N decreases to W
+        (docs/keyspaces.md).
+        """
         client = _client(node)
         self._changes += 1
         for key in self.keys:
@@ -46,7 +48,7 @@ class KnownCollections:
         self._elements[key].pop(name, None)
 
     def assert_read_through(self, node):
-        """All elements, by reads that may repair."""
+        """Verifies all elements with ordinary reads, which may trigger read repair."""
         client = _client(node)
         for key, wanted in self._elements.items():
             found = client.hgetall(key) if key in self._hashes else dict.fromkeys(client.smembers(key), "")
@@ -60,7 +62,7 @@ class KnownCollections:
         return [key for key in self.keys if self._is_held(client, key)]
 
     def wait_for_copies(self, nodes, copies=None):
-        """Until so many of those nodes hold each key; by default all of them."""
+        """Waits until the given number of nodes, by default all, hold each key."""
         copies = copies or len(nodes)
         clients = [_client(node) for node in nodes]
         for key in self.keys:
@@ -84,5 +86,5 @@ class KnownCollections:
             return local() == [str(len(wanted))] and all(
                 local("FIELD", name) == ([wanted[name]] if name in wanted else [])
                 for name in {"old:0", f"old:{self._changes}", f"new:{self._changes}"})
-        except redis.ResponseError:  # it has no copy
+        except redis.ResponseError:  # The node has no replica of the key.
             return False

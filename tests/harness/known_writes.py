@@ -10,14 +10,14 @@ from harness.wait import wait_for_time
 
 KEYS_A_CLIENT = 30
 SIBLINGS_MAX = 3
-TIMEOUT_S = 10.0  # beyond what any node takes to say that it can't
+TIMEOUT_S = 10.0  # This is longer than a node takes to report a failure.
 UNCHECKED = [("INCR", "{}:counter"), ("APPEND", "{}:text", "x"), ("SET", "{}:lock", "me", "NX", "PX", "50"),
              ("GETDEL", "{}:text"), ("EXPIRE", "{}:counter", "100"), ("STRLEN", "{}:text"),
              ("MSET", "{}:m1", "1", "{}:m2", "2"), ("MGET", "{}:m1", "{}:m2"), ("DEL", "{}:m1", "{}:m2")]
 
 
 class _Key:
-    """What a key may hold: sets of sibling values, one of which it does hold. Nobody else writes it."""
+    """The possible sibling sets of a key that has a single writer."""
 
     def __init__(self, name, is_versioned):
         self.name = name
@@ -28,7 +28,7 @@ class _Key:
         return next(iter(self.may_hold))
 
     def check(self, client):
-        """Empty, or how what is read now is wrong."""
+        """Reads the key and describes any mismatch. The result is empty if the value is valid."""
         siblings = frozenset(client.execute_command("DGET", self.name)[1])
         if siblings in self.may_hold:
             return ""
@@ -36,12 +36,12 @@ class _Key:
 
 
 class Writer(threading.Thread):
-    """SETs, DELs, DPUTs and reads of its own keys, and now and then what else Redis has, `rate` a second,
-    each at any node.
+    """Sends `rate` requests per second on its own keys to random nodes, mostly SET, DEL, DPUT and
+    reads.
 
-    `away`: nodes that restart, each with the time.monotonic() at which its process had ended, math.inf before.
-    Requests to them may fail, and writes that others had passed to them. What such a request did nobody knows:
-    its key is written no more.
+    `away` maps restarting nodes to the time.monotonic() of their exit, or math.inf before it.
+    Requests sent or forwarded to them may fail with an unknown outcome, after which the key is not
+    written again.
     """
 
     def __init__(self, number, nodes, away, rate):
@@ -52,22 +52,22 @@ class Writer(threading.Thread):
         self._random = random.Random(number)
         self._interval_s = 1.0 / rate
         self._clients = {}
-        self._asked = ()  # last, for messages
+        self._asked = ()  # The last request, for error messages.
         self._numbers = itertools.count()
         self._written = [self._new_key() for _ in range(KEYS_A_CLIENT)]
-        self._uncertain = []  # by the failure of a write
+        self._uncertain = []  # Keys whose last write has an unknown outcome.
         self._stopping = threading.Event()
         self.requests = 0
         self.forgiven = 0
         self.slowest_s = 0.0
-        self.failures = []  # that no restart explains, and wrong answers
+        self.failures = []  # Wrong replies, and errors that no restart explains.
 
     def _new_key(self):
         number = next(self._numbers)
         return _Key(f"{self._name}:{number}", is_versioned=number % 3 == 0)
 
     def keys(self):
-        """Once it has stopped."""
+        """Returns the writer's keys. Call this only after it has stopped."""
         return self._written + self._uncertain
 
     def stop(self):
@@ -91,7 +91,7 @@ class Writer(threading.Thread):
         return self._clients[node]
 
     def _request(self, action):
-        """False if it failed."""
+        """Sends a request and returns False if it failed."""
         node = self._random.choice(self._nodes)
         may_fail = node in self._away
         began = time.monotonic()
@@ -110,7 +110,9 @@ class Writer(threading.Thread):
         return True
 
     def _was_passed_on(self, began, error):
-        """To a node that ended meanwhile: as such a write may have been done, nobody tries it again."""
+        """Returns whether the write may have been forwarded to a node that then stopped. Such a
+        write is not retried.
+        """
         return "acked=0" in str(error) and any(began < ended for ended in list(self._away.values()))
 
     def _ask(self, client, *words):
@@ -133,7 +135,7 @@ class Writer(threading.Thread):
             self._set(client, key)
 
     def _write(self, key, siblings, action):
-        """Whatever becomes of the action, the key holds what it did or the new siblings."""
+        """Runs a write. Whatever the outcome, the key must hold its old or its new siblings."""
         before = key.may_hold
         key.may_hold = before | {siblings}
         action()

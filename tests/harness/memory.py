@@ -1,4 +1,4 @@
-"""What a process holds of the machine's memory."""
+"""Measures a process's memory use."""
 
 import pathlib
 

@@ -4,7 +4,7 @@ import functools
 import shutil
 import subprocess
 
-NODE_MAJOR = 20  # what the libraries ask for
+NODE_MAJOR = 20  # The Node.js version that the libraries require.
 TIMEOUT_S = 120
 
 
@@ -16,8 +16,9 @@ def succeeds(*command):
 
 @functools.lru_cache
 def missing_node_packages(source, target):
-    """Why there are no packages of Node.js to test with, or None. Fetches those of the lock file
-    in the folder `source` into the folder `target`, once."""
+    """Installs the Node.js packages of the lock file in `source` into `target`, once. Returns the
+    reason if they are unavailable, or None.
+    """
     if not succeeds("node", "-e", f"process.exit(parseInt(process.versions.node) < {NODE_MAJOR} ? 1 : 0)"):
         return f"no Node.js from {NODE_MAJOR} on"
     target.mkdir(parents=True, exist_ok=True)

@@ -22,16 +22,19 @@ _given_out = set()
 
 @functools.cache
 def _reservations():
-    """A file with a byte for each port. Who has locked the byte has the port, until that process ends."""
+    """Returns a lock file with one byte per port. Locking a byte reserves that port until the
+    process exits.
+    """
     path = os.path.join(tempfile.gettempdir(), f"kindred-test-ports-{os.getuid()}")
     return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
 def free_port():
-    """A loopback port free now, given out once, below the range that outgoing sockets take.
+    """Reserves a free loopback port below the ephemeral range.
 
-    Tests in other processes don't get it either. Else a node could start on the port of their stopped one,
-    be greeted by their cluster, and end because two clusters list its address."""
+    The reservation holds across processes. Otherwise a node could take the port of another test's
+    stopped node, and exit because two clusters list its address.
+    """
     while True:
         port = random.randint(12000, 31000)
         if port in _given_out:
@@ -94,7 +97,7 @@ class Process:
             raise ServerFailed(f"{self.name} {self.condition()}:\n{self.log()[-3000:]}")
 
     def condition(self):
-        """In words, for an error's text."""
+        """Describes the process's state for an error message."""
         if self._child is None:
             return "was never started"
         return "runs" if self.alive() else f"ended with {self._child.returncode}"
@@ -116,7 +119,7 @@ class Process:
         wait_until(seen, timeout_s, f"{self.name} logs '{text}'")
 
     def kill(self):
-        """kill -9, and gone when this returns."""
+        """Sends SIGKILL and waits for the process to exit."""
         if self.alive():
             self._child.kill()
         if self._child is not None:
@@ -129,7 +132,7 @@ class Process:
         os.kill(self.pid, signal.SIGCONT)
 
     def stop(self):
-        """Asks it to stop and returns its exit code; a process that doesn't heed is an error."""
+        """Stops the process gracefully and returns its exit code. Raises if it does not stop."""
         if self._child is None:
             return None
         if self.alive():

@@ -1,4 +1,4 @@
-"""A RESP3 connection that keeps what comes out of turn."""
+"""A RESP3 connection that collects push messages."""
 
 import socket
 
@@ -44,12 +44,12 @@ class PushClient:
         self._reader.read()
 
     def pushes(self):
-        """Those that have come since the last call."""
+        """Returns the pushes received since the last call."""
         self.ask("PING")
         taken, self._pushes = self._pushes, []
         return taken
 
     def pushes_until(self, is_last, timeout_s=20):
-        """The same, once one has come of which is_last(push) holds."""
+        """Waits for a push that satisfies `is_last` and returns the pushes received."""
         wait_until(lambda: self.ask("PING") and any(map(is_last, self._pushes)), timeout_s, "a push comes")
         return self.pushes()

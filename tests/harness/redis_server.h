@@ -8,8 +8,8 @@
 
 namespace kindred::testing_support {
 
-// Listens on a Unix socket in a directory of its own, and nowhere else. Ends with this object, and
-// with the process at the latest. One thread.
+// A Redis server that listens only on a Unix socket in a temporary directory. It is killed when
+// this object is destroyed or the process exits. Not thread-safe.
 class RedisServer {
  public:
   explicit RedisServer(std::vector<std::string> options = {});
@@ -17,14 +17,14 @@ class RedisServer {
   RedisServer(const RedisServer&) = delete;
   RedisServer& operator=(const RedisServer&) = delete;
 
-  // For the redis engine's setting of this name. A client may have to ask twice: the server may not
-  // listen yet.
+  // Returns the value for the redis engine's `url` setting. Clients may have to retry until the
+  // server listens.
   std::string url() const { return "unix://" + dir_ + "/socket"; }
   const std::string& dir() const { return dir_; }
 
-  // On a thread that lives as long as the server is to: the system ends it with the thread.
+  // Starts the server. The kernel kills it when the calling thread exits.
   void start();
-  // Ends it at once, without its saving anything.
+  // Kills the server without letting it save.
   void kill();
   void pause();
   void resume();

@@ -1,4 +1,4 @@
-"""A node and Debian's redis-server, asked the same: their replies byte for byte."""
+"""Sends the same commands to a node and to redis-server, to compare their raw replies."""
 
 import contextlib
 import socket
@@ -25,7 +25,9 @@ def read_reply(stream):
 
 
 class SideBySide(contextlib.ExitStack):
-    """With RESP2 or RESP3. `cluster`: one that is not started yet, whose first node is asked."""
+    """Connects to both servers with RESP2 or RESP3. `cluster` must not be started yet; its first
+    node is used.
+    """
 
     def __init__(self, cluster=None):
         super().__init__()
@@ -51,7 +53,7 @@ class SideBySide(contextlib.ExitStack):
         return self.ask_all([words])[0]
 
     def ask_all(self, commands):
-        """The same for each command of a pipeline."""
+        """Sends a pipeline and returns both servers' replies to each command."""
         for connection in self.connections:
             connection.sendall(b"".join(map(encoded, commands)))
         return [[read_reply(stream) for stream in self.streams] for _ in commands]

@@ -13,11 +13,10 @@ def wait_until(condition, timeout_s, what):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise TimeoutError(f"after {timeout_s} s still not: {what}")
+            raise TimeoutError(f"timed out after {timeout_s} s waiting for: {what}")
         time.sleep(SECONDS_BETWEEN_LOOKS)
 
 
 def wait_for_time(when):
-    """Returns when time.time() has come to `when`: the pace of a load or a plan, never a guess that
-    something is done by then."""
+    """Sleeps until time.time() reaches `when`. Use this for pacing, never for synchronization."""
     time.sleep(max(0.0, when - time.time()))

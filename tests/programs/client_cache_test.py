@@ -10,8 +10,9 @@ from harness.packages import succeeds
 from harness.wait import wait_for_time, wait_until
 from program_case import TIMEOUT_S, ProgramCase
 
-AGE_MAX_S = 2  # and, during a cut, the time in which a death is noticed
-BEYOND_THE_BOUND_S = 2  # a cut lasts so much longer, or no value could become too old
+AGE_MAX_S = 2  # During a network partition, the failure detection time is added to this limit.
+# A network partition outlasts the age limit by this much, so stale values can be detected.
+BEYOND_THE_BOUND_S = 2
 
 
 class ClientCacheTest(ProgramCase):
@@ -31,7 +32,7 @@ class ClientCacheTest(ProgramCase):
         self.wait_for_more("warm", 2)
 
     def assert_ages(self, phase, bound_s):
-        """Of what was served since the last call."""
+        """Checks the age of the values served since the last call."""
         ages_ms = self.cache.told("oldest_ms")[self.reports_seen:]
         hits = sum(self.cache.told("hits")[self.reports_seen:])
         self.reports_seen += len(ages_ms)

@@ -1,4 +1,5 @@
-"""What the tests of programs share: three nodes, haproxy before them, and the programs of apps/."""
+"""The shared fixture for application tests: three nodes behind haproxy, and the programs in apps/.
+"""
 
 import contextlib
 import importlib.util
@@ -20,7 +21,7 @@ from harness.wait import wait_until
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
 NODE_PACKAGES = ROOT / "build" / "program-packages"
 INTERPRETERS = {".py": sys.executable, ".js": "node", ".rb": "ruby"}
-DIRECTIVES = {"request-timeout-ms": 10000}  # patient, for a busy machine
+DIRECTIVES = {"request-timeout-ms": 10000}  # A long timeout allows for a busy machine.
 TIMEOUT_S = 120
 
 
@@ -37,7 +38,7 @@ class Program(Process):
         return [int(number) for number in re.findall(rf"^{word} (\d+)\n", log, re.MULTILINE)]
 
     def tell(self, news):
-        """The program looks for a file of this name."""
+        """Signals the program by creating a file with this name."""
         (self.folder / news).touch()
 
     def kill(self):
@@ -138,7 +139,7 @@ class ProgramCase(unittest.TestCase):
         self.environment["REDIS_URL"] = f"redis://127.0.0.1:{proxy.port}"
 
     def kill_node_midway(self, program):
-        """For a program that works in rounds (apps/rounds.*): it is at work while its node dies."""
+        """Kills the node of a running program that uses apps/rounds.*."""
         with self.logs_on_timeout(program):
             program.wait_for_log("midway", TIMEOUT_S)
         self.nodes[0].kill()
@@ -180,7 +181,9 @@ class ProgramCase(unittest.TestCase):
         return proxy
 
     def _start_relays_to_redis(self):
-        """Stand-ins for nodes: the death of one breaks its connections and loses no data."""
+        """Starts relays to Redis that act as nodes. Killing one breaks its connections but loses no
+        data.
+        """
         port = free_port()
         server = self.start("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "")
         server.wait_for_log(READY, TIMEOUT_S)

@@ -44,8 +44,8 @@ class QueuesTest(ProgramCase):
         worker = self.start(sys.executable, "-m", "celery", "-A", "celery_jobs", "worker", "-c", 1,
                             "--prefetch-multiplier", 1, "-l", "INFO")
         worker.wait_for_log("ready.", TIMEOUT_S)
-        # Lost: the job of the BRPOP that broke. Twice: the one that the producer sends again, and
-        # the one whose acknowledgement broke.
+        # The interrupted BRPOP may lose a job. A producer retry and a lost acknowledgement may each
+        # duplicate one.
         self.assert_jobs_are_done(worker, self.start_app("celery_jobs.py"), lost_max=1, twice_max=2)
         self.assert_ends_well(self.start_app("celery_jobs.py", *worker.told("done")))
 
@@ -54,7 +54,7 @@ class QueuesTest(ProgramCase):
         self.start_behind_proxy("queue:default")
         worker = self.start("sidekiq", "-r", APPS / "sidekiq_jobs.rb", "-c", 1)
         worker.wait_for_log("working", TIMEOUT_S)
-        # Lost: the job of the BRPOP that broke. Twice: the one that redis-rb sends again.
+        # The interrupted BRPOP may lose a job, and a retry by redis-rb may duplicate one.
         self.assert_jobs_are_done(worker, self.start_app("sidekiq_jobs.rb"), lost_max=1, twice_max=1)
         self.assert_ends_well(self.start_app("sidekiq_jobs.rb", "later"))
         worker.wait_for_log("the scheduled job was retried", TIMEOUT_S)
@@ -64,7 +64,7 @@ class QueuesTest(ProgramCase):
         self.start_behind_proxy("rq:queue:default")
         worker = self.start_app("rq_jobs.py", "work")
         worker.wait_for_log("Listening on", TIMEOUT_S)
-        # Lost: the job that the worker had popped and not begun.
+        # A job that the worker had popped but not started may be lost.
         self.assert_jobs_are_done(worker, self.start_app("rq_jobs.py", "produce"), lost_max=1,
                                   twice_max=0, supervised=True)
         self.assert_ends_well(self.start_app("rq_jobs.py", "depend"))
@@ -74,12 +74,12 @@ class QueuesTest(ProgramCase):
         self.start_behind_proxy(f"{prefix}:mail:wait", together)
         worker = self.start_app("bullmq_jobs.js", "work", prefix)
         worker.wait_for_log("working", TIMEOUT_S)
-        # Twice: the job that was at work, if it counts as stalled.
+        # The active job may run twice if BullMQ considers it stalled.
         self.assert_jobs_are_done(worker, self.start_app("bullmq_jobs.js", "produce", prefix),
                                   lost_max=0, twice_max=1)
         self.assert_ends_well(self.start_app("bullmq_jobs.js", "later", prefix))
 
-    def test_bullmq_as_it_is(self):
+    def test_bullmq_with_default_settings(self):
         self.run_bullmq("bull", None)
 
     def test_bullmq_with_a_hash_tag(self):

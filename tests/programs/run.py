@@ -12,9 +12,9 @@ from program_case import ProgramCase  # noqa: E402
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="./kindred programs", description=__doc__)
-    parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="a part of a test's name")
+    parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="run tests whose name contains this text")
     parser.add_argument("--redis", action="store_true",
-                        help="on one redis-server instead, to see what is a program's own doing")
+                        help="run against one redis-server instead, for comparison")
     options = parser.parse_args()
     ProgramCase.on_redis = options.redis
     sys.exit(main(options.patterns, HERE))

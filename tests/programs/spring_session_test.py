@@ -93,7 +93,7 @@ class SpringSessionTest(ProgramCase):
             expected.append(("created", session))
         for number in range(SESSIONS):
             session, another = f"session-{number}", applications[(number + 1) % 3]
-            if number % 5 == 0:  # as at a login; it is no end of the session
+            if number % 5 == 0:  # Simulate a login, which must not count as the end of the session.
                 another.change_id(session, session + "-new")
                 session += "-new"
             if number % 4 == 0:
@@ -109,7 +109,7 @@ class SpringSessionTest(ProgramCase):
         late_s = max(each.heard_at[session] - due[session] for each in applications for session in due)
         print(f"expiries were handled at most {late_s:.2f} s late", flush=True)
 
-        # Spring's sweep looks at markers that are due. Until one more has expired, none is told again.
+        # Spring's cleanup reads the markers that are due, which must not repeat their events.
         for session in due:
             self.assertEqual([each.client.exists(MARKER + session) for each in applications], [0] * 3)
         last = living.pop()

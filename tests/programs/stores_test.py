@@ -55,7 +55,7 @@ class OwnSuitesTest(ProgramCase):
         # all. A busy machine is too slow for that, so they live longer here; their end is not tested.
         text, second = (package / "index_test.ts").read_text(), "Date.now() + 1000)"
         self.assertEqual(text.count(second), 1)
-        # node-redis connects again only where somebody listens to its errors.
+        # node-redis reconnects only if it has an error listener.
         text = text.replace("client.connect()", 'client.on("error", () => {}).connect()')
         (self.suite / "index.test.ts").write_text(text.replace(second, "Date.now() + 120000)"))
         (self.suite / "testdata").mkdir()

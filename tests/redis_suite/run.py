@@ -91,12 +91,12 @@ UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/ty
          "unit/acl": 71, "unit/auth": 8, "unit/functions": 86, "unit/scripting": 186,
          "unit/type/list-2": 2, "unit/type/list-3": 11, "unit/hyperloglog": 16, "unit/geo": 59,
          "integration/redis-cli": 28, "integration/redis-benchmark": 9}
-# Misses that would hold up the tests behind them.
+# These tests are skipped because their failures would block later tests.
 LEFT_OUT = "/" + "|".join((
     "^Timedout (read-only|script does not)",  # NO_BUSY
     "^FUNCTION - test (function|script) kill($| not working)",  # NO_BUSY
 ))
-# Marked as not for servers that run already, although most of their tests are.
+# Redis excludes these units for external servers, although most of their tests work.
 INTERNAL_UNITS = ("unit/acl", "unit/auth", "integration/redis-benchmark")
 
 
@@ -121,7 +121,7 @@ def run_unit(checkout, port, unit):
     command = ["./runtest", "--host", "127.0.0.1", "--port", str(port), "--baseport",
                str(BASE_PORT), "--durable", "--ignore-encoding",
                "--ignore-digest", "--tags", TAGS, "--skiptest", LEFT_OUT, "--single", unit]
-    # A group of their own: the script's tclsh and its clients outlive it, and keep the port.
+    # Use a new process group, because tclsh and its clients outlive the script and hold the port.
     runner = subprocess.Popen(command, cwd=checkout, stdin=subprocess.DEVNULL, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
                               start_new_session=True)
@@ -151,7 +151,7 @@ def explanation(unit, name):
 
 
 def run_and_explain(checkout, unit):
-    """Runs one unit against a node of its own; the number of misses that nothing explains."""
+    """Runs one unit against a fresh node and returns the number of unexplained failures."""
     unexplained = 0
     with Cluster(1, {"storage-engine": "memory"}) as cluster:
         output = run_unit(checkout, cluster.ports[0], unit)

@@ -1,4 +1,4 @@
-// Copies of a large collection that differ (docs/design/large-collections.md).
+// Repair of a large collection whose replicas differ (docs/design/large-collections.md).
 #include <gtest/gtest.h>
 
 #include <string>
@@ -23,7 +23,7 @@ std::string member(int64_t number) {
   return std::to_string(number) + std::string(kMemberBytes, '.');
 }
 
-/// Nodes 1 to 3 own a set; 4 holds nothing.
+/// Nodes 1 to 3 are the replicas of a large set. Node 4 holds nothing.
 class CatchUp : public testing::Test {
  protected:
   CatchUp() {
@@ -100,7 +100,7 @@ class CatchUp : public testing::Test {
     };
     set_reachable(away, true);
   }
-  /// Until such a message of that page is sent, and not delivered yet.
+  /// Runs until a message of this kind for `page` has been sent, but not delivered.
   template <typename Kind>
   void run_to_page(uint32_t page) {
     bool is_sent = false;
@@ -120,7 +120,7 @@ class CatchUp : public testing::Test {
     state.own();
     return state;
   }
-  /// As a repair brings it.
+  /// Sends a state to the node, as a repair would.
   void bring(NodeId node, const State& state) {
     const std::string record(world_.peer(node).encode(key_, state));
     shard(node).receive(3, Replicate{.epoch = 1, .rounds = {}, .key = key_, .record = record},
@@ -139,7 +139,7 @@ class CatchUp : public testing::Test {
   const KeyRef key_ = world_.key(0);
 };
 
-TEST_F(CatchUp, NoneIsNeededWhileTheCollectionIsBeingWritten) {
+TEST_F(CatchUp, ConcurrentWritesNeedNoCatchUp) {
   run(1, on_members(What::kPut));
   for (NodeId node = 1; node <= 4; ++node) {
     submit(node, on_members(What::kRemove, static_cast<int64_t>(node)));
@@ -150,14 +150,14 @@ TEST_F(CatchUp, NoneIsNeededWhileTheCollectionIsBeingWritten) {
   EXPECT_EQ(shard(1).metrics().catch_up_bytes + shard(2).metrics().catch_up_bytes, 0U);
 }
 
-TEST_F(CatchUp, AReadFetchesWhatItsCopyLacks) {
+TEST_F(CatchUp, ReadFetchesOnlyTheDifference) {
   leave_behind(1);
   EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 3);
   EXPECT_LT(world_.bytes, kFewBytes);
   EXPECT_TRUE(stored(1) == stored(2));
 }
 
-TEST_F(CatchUp, AReadRepairsTheOtherCopy) {
+TEST_F(CatchUp, ReadRepairsTheOtherReplica) {
   remove_at(1, 7);
   world_.bytes = 0;
   EXPECT_EQ(run(1, on_members(What::kCount)), kMembers - 1);
@@ -165,7 +165,7 @@ TEST_F(CatchUp, AReadRepairsTheOtherCopy) {
   EXPECT_TRUE(stored(1) == stored(2));
 }
 
-TEST_F(CatchUp, ALeaderFetchesWhatItsCopyLacks) {
+TEST_F(CatchUp, LeaderFetchesOnlyTheDifference) {
   leave_behind(1);
   set_reachable(2, false);
   EXPECT_EQ(run(1, on_members(What::kRemove, 9, 3)), 2);
@@ -190,7 +190,7 @@ TEST_F(CatchUp, AntiEntropyGoesBothWays) {
   EXPECT_EQ(std::ssize(stored(3).siblings), kMembers + 2);
 }
 
-TEST_F(CatchUp, ACopyWithoutTheKeyGetsItInPages) {
+TEST_F(CatchUp, MissingKeyIsTransferredInPages) {
   world_.peer(3).engine().clear();
   world_.restart(3);
   world_.settle();
@@ -203,7 +203,7 @@ TEST_F(CatchUp, ACopyWithoutTheKeyGetsItInPages) {
   EXPECT_LT(longest, kMembers * kMemberBytes / 3);
 }
 
-TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
+TEST_F(CatchUp, IsolatedReplicaHintsOnlyTheChanges) {
   ShardConfig sloppy;
   sloppy.quorum.is_sloppy = true;
   for (NodeId node = 1; node <= 4; ++node) {
@@ -221,10 +221,11 @@ TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
   of_hint.quorum.r = 1;
   const ClientToken token = submit(4, of_hint);
   world_.pass_ms(1100);
-  EXPECT_NE(world_.peer(4).outcomes.at(token).code, OutcomeCode::kOk);  // changes are not the key
+  // The hint holds only changes, so it cannot answer a read.
+  EXPECT_NE(world_.peer(4).outcomes.at(token).code, OutcomeCode::kOk);
   set_reachable(2, true);
   set_reachable(3, true);
-  set_reachable(1, false);  // what it wrote comes from the fallback
+  set_reachable(1, false);  // Node 1's writes must come from the fallback node.
   world_.pass_ms(2000);
   EXPECT_EQ(run(2, on_members(What::kCount)), kMembers + 2);
   set_reachable(1, true);
@@ -233,7 +234,7 @@ TEST_F(CatchUp, AnOwnerThatIsAloneHintsWhatItChanges) {
   EXPECT_TRUE(stored(2).context.dots().empty());
 }
 
-TEST_F(CatchUp, AnotherTypeTakesThePlace) {
+TEST_F(CatchUp, HandlesAChangeOfType) {
   set_reachable(1, false);
   run(2, modify(Modification::kDelete));
   run(2, on_members(What::kPut, 0, 1000, kTypeHash));
@@ -241,7 +242,7 @@ TEST_F(CatchUp, AnotherTypeTakesThePlace) {
   EXPECT_EQ(run(1, on_members(What::kCount, 0, 0, kTypeHash)), 500);
 }
 
-TEST_F(CatchUp, PagesThatAreLostAreAskedForAgain) {
+TEST_F(CatchUp, LostPagesAreRequestedAgain) {
   leave_behind(1);
   world_.drops = [sent = 0](NodeId, NodeId, const Message& message) mutable {
     return std::holds_alternative<DifferenceReply>(message) && ++sent % 2 == 0;
@@ -251,17 +252,17 @@ TEST_F(CatchUp, PagesThatAreLostAreAskedForAgain) {
   EXPECT_EQ(outcome(1, token).integer, kMembers + 3);
 }
 
-TEST_F(CatchUp, ItsPagesAreOfOneMoment) {
+TEST_F(CatchUp, PagesComeFromOneSnapshot) {
   leave_behind(1);
   const State then = stored(2);
   const ClientToken token = submit(1, on_members(What::kCount));
   run_to_page<DifferenceFetch>(1);
-  remove_at(2, 1500);  // where the first page found no difference
+  remove_at(2, 1500);  // This member is in a range where the first page found no difference.
   outcome(1, token);
   EXPECT_TRUE(stored(1) == then);
 }
 
-TEST_F(CatchUp, WhatCameMeanwhileStays) {
+TEST_F(CatchUp, KeepsConcurrentWrites) {
   leave_behind(1);
   const ClientToken token = submit(1, on_members(What::kCount));
   run_to_page<DifferenceFetch>(1);
@@ -269,7 +270,7 @@ TEST_F(CatchUp, WhatCameMeanwhileStays) {
   EXPECT_EQ(outcome(1, token).integer, kMembers + 2);
 }
 
-TEST_F(CatchUp, ALaterReadWaitsForALaterOne) {
+TEST_F(CatchUp, ReadDoesNotReuseAnEarlierCatchUp) {
   leave_behind(1);
   submit(1, on_members(What::kCount));
   run_to_page<DifferenceFetch>(1);
@@ -278,19 +279,19 @@ TEST_F(CatchUp, ALaterReadWaitsForALaterOne) {
   EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 2);
 }
 
-TEST_F(CatchUp, AFlushMeanwhileHolds) {
+TEST_F(CatchUp, DoesNotUndoAConcurrentFlush) {
   set_reachable(1, false);
   run(2, on_members(What::kPut, kMembers));
   return_without_log(1);
   submit(1, on_members(What::kCount));
-  run_to_page<DifferenceReply>(0);  // the only one
+  run_to_page<DifferenceReply>(0);  // This is the only page.
   world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
   world_.deliver_all();
   EXPECT_TRUE(stored(1).never_written());
   EXPECT_EQ(run(1, on_members(What::kCount)), 0);
 }
 
-TEST_F(CatchUp, ADeletionTakesWhatItSawAndNoMore) {
+TEST_F(CatchUp, DeletionRemovesOnlyObservedElements) {
   State deleted = stored(1);
   deleted.siblings.clear();
   deleted.context.raise(77, deleted.highest_stamp() + 1);
@@ -299,7 +300,7 @@ TEST_F(CatchUp, ADeletionTakesWhatItSawAndNoMore) {
   EXPECT_EQ(stored(1).siblings.size(), 5U);
 }
 
-TEST_F(CatchUp, AScanFindsTheKeyWhereOutlinesDiffer) {
+TEST_F(CatchUp, ScanFindsAKeyWhoseSummariesDiffer) {
   set_reachable(1, false);
   run(2, on_members(What::kRemove, 0));
   run(2, on_members(What::kRemove, kMembers - 40, 40));
@@ -307,7 +308,7 @@ TEST_F(CatchUp, AScanFindsTheKeyWhereOutlinesDiffer) {
   EXPECT_EQ(scan().at(0).type, kTypeSet);
 }
 
-TEST_F(CatchUp, AScanDoesNotGoByAnEndThatWasTakenBack) {
+TEST_F(CatchUp, ScanIgnoresARemovedTtl) {
   Operation expire = modify(Modification::kExpire);
   expire.expire_at_ms = world_.now.cluster_ms + 5000;
   run(1, expire);

@@ -1,4 +1,4 @@
-// Numbered databases, and keys that die by time, at three shards.
+// Numbered databases, key migration and expiry notifications on three nodes.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -61,7 +61,7 @@ class Databases : public testing::Test {
   exchange_test::World world_{1, 3};
 };
 
-TEST_F(Databases, AFlushTakesItsOwnAlone) {
+TEST_F(Databases, FlushAffectsOnlyItsDatabase) {
   for (DatabaseId database = 0; database < 3; ++database) {
     write(key_in(database, "k"));
   }
@@ -77,7 +77,7 @@ TEST_F(Databases, AFlushTakesItsOwnAlone) {
   EXPECT_TRUE(has(key_in(2, "k")));
 }
 
-TEST_F(Databases, TheirCountsAreSavedOverAStop) {
+TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
   const std::string name(world_.key(1).key);
   write(name);
   write(key_in(7, name), 60'000);
@@ -91,7 +91,7 @@ TEST_F(Databases, TheirCountsAreSavedOverAStop) {
   EXPECT_EQ(read, saved);
 }
 
-TEST_F(Databases, TheDocumentKeepsItsOlderFormatWhereThatSaysAll) {
+TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
   ClusterDocument& document = world_.document;
   const auto version = [&document] {
     std::string bytes;
@@ -115,7 +115,7 @@ TEST_F(Databases, TheDocumentKeepsItsOlderFormatWhereThatSaysAll) {
   EXPECT_EQ(version(), 5);
 }
 
-TEST(FullKey, GivesEverySlotAndNeverNamesAnotherDatabasesKey) {
+TEST(FullKey, EncodesEverySlotAndIsolatesDatabases) {
   for (SlotIndex slot = 0; slot < kSlotCount; ++slot) {
     ASSERT_EQ(key_slot(full_key(5, slot, "{tag}name")), slot);
   }
@@ -125,7 +125,7 @@ TEST(FullKey, GivesEverySlotAndNeverNamesAnotherDatabasesKey) {
   EXPECT_EQ(key_name(forged), other);
 }
 
-class Carrying : public Databases {
+class MigratedVersions : public Databases {
  protected:
   static KeyRef ref(const std::string& key) { return make_key(key, exchange_test::kPartitions); }
   const Outcome& run_at(NodeId node, const std::string& key, Operation operation) {
@@ -156,8 +156,8 @@ class Carrying : public Databases {
   }
 };
 
-TEST_F(Carrying, AWriteCoversNoCarriedVersionUnseen) {
-  std::string name = "k";  // both of its places are to be in one partition
+TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
+  std::string name = "k";  // The key's old and new locations must be in one partition.
   while (ref(name).partition != ref("k*").partition) {
     name += "x";
   }
@@ -173,7 +173,7 @@ TEST_F(Carrying, AWriteCoversNoCarriedVersionUnseen) {
   EXPECT_EQ(state_of(moved).siblings.size(), 2U);
 }
 
-TEST_F(Carrying, TheWalkMeetsWritesOfTheOldQuorum) {
+TEST_F(MigratedVersions, ScanFindsWritesOfTheOldQuorum) {
   world_.document.keyspaces = {{.pattern = "k*", .write = 1}};
   ++world_.document.epoch;
   world_.install(world_.document.flush_stamp);
@@ -203,7 +203,7 @@ class Expiry : public Databases {
       peer->shard().want_news(true, true, world_.now);
     }
   }
-  /// What a listener is told within so long.
+  /// Returns the expired keys that a subscriber is notified of within `ms`.
   Names told_within(uint64_t ms) {
     Names told;
     for (uint64_t passed = 0; passed < ms; passed += Shard::kExpiryLookMs) {
@@ -225,7 +225,7 @@ class Expiry : public Databases {
   ExpiryVotes votes_;
 };
 
-TEST_F(Expiry, IsToldOnceAlsoOfKeysFromBeforeTheWatch) {
+TEST_F(Expiry, NotifiesOnceForExistingAndNewKeys) {
   write("before", 1000);
   write("stays");
   watch();
@@ -237,20 +237,20 @@ TEST_F(Expiry, IsToldOnceAlsoOfKeysFromBeforeTheWatch) {
   EXPECT_EQ(told_within(3000), Names{"after"});
 }
 
-TEST_F(Expiry, ASearchThatIsBehindSaysSo) {
+TEST_F(Expiry, LaggingScanReportsMissedKeys) {
   write("k", 200);
   watch();
   Shard& shard = world_.peer(1).shard();
   shard.look_for_expired(world_.now);
   EXPECT_FALSE(shard.news().misses_expired);
-  world_.now.cluster_ms += 1500;  // and the engine has not answered
+  world_.now.cluster_ms += 1500;  // The engine has still not answered.
   shard.look_for_expired(world_.now);
   EXPECT_TRUE(std::exchange(shard.news().misses_expired, false));
   EXPECT_EQ(told_within(3000), Names{"k"});
   EXPECT_FALSE(shard.news().misses_expired);
 }
 
-TEST_F(Expiry, AnEndIsToldWhoseRemovalTheEnginesLost) {
+TEST_F(Expiry, NotifiesIfAFailedStoreRestoresTheTtl) {
   watch();
   write("k", 5000);
   const State shown = run("k", OpKind::kRead).state;
@@ -262,7 +262,7 @@ TEST_F(Expiry, AnEndIsToldWhoseRemovalTheEnginesLost) {
   EXPECT_EQ(told_within(6000), Names{"k"});
 }
 
-TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
+TEST_F(Expiry, ReplicaThatMissedPersistCausesNoNotification) {
   watch();
   write("k", 5000);
   world_.is_cut = [](NodeId, NodeId to) { return to == 3; };
@@ -272,10 +272,10 @@ TEST_F(Expiry, ACopyThatMissedAPersistDecidesNothing) {
   world_.pass_ms(5000);
   world_.peer(1).shard().start_anti_entropy(world_.now);
   world_.pass_ms(1000);
-  EXPECT_EQ(world_.peer(3).shard().news().late, Names{"k"}) << "caches hear of it when it arrives";
+  EXPECT_EQ(world_.peer(3).shard().news().late, Names{"k"}) << "the repair invalidates client caches";
 }
 
-TEST_F(Expiry, AKeyThatWasDeletedAtItsEndIsNotTold) {
+TEST_F(Expiry, DoesNotNotifyForAKeyDeletedJustBeforeExpiry) {
   watch();
   run("k", OpKind::kModify, Modification::kDelete);  // elects a leader
   write("k", 1000);
@@ -287,7 +287,7 @@ TEST_F(Expiry, AKeyThatWasDeletedAtItsEndIsNotTold) {
   EXPECT_EQ(told_within(1000), Names{});
 }
 
-TEST_F(Expiry, OneThatIsWrittenAgainJustAfterItsEndIsTold) {
+TEST_F(Expiry, NotifiesForAKeyRewrittenJustAfterExpiry) {
   watch();
   write("k", 1000);
   world_.now.cluster_ms += 1001;
@@ -295,7 +295,7 @@ TEST_F(Expiry, OneThatIsWrittenAgainJustAfterItsEndIsTold) {
   EXPECT_EQ(told_within(1000), Names{"k"});
 }
 
-TEST(ExpiryIndexOfLittleRoom, KeepsTheSoonestAndSaysWhereTheRestBegins) {
+TEST(FullExpiryIndex, KeepsTheEarliestKeysAndReportsItsHorizon) {
   ExpiryIndex index(1200);
   index.turn(true);
   for (uint64_t end = 100; end > 0; --end) {

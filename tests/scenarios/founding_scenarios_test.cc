@@ -1,5 +1,5 @@
-// How a cluster may come to be, and how it may not: docs/design/founding.md says why. Whole
-// membership machines, on virtual time.
+// Tests cluster formation (docs/design/founding.md) with complete membership state machines in
+// virtual time.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -47,13 +47,13 @@ class FoundingScenarios : public testing::Test {
   World world_{71};
 };
 
-TEST_F(FoundingScenarios, ThreeAtOnceFoundOne) {
+TEST_F(FoundingScenarios, ThreeSimultaneousNodesFormOneCluster) {
   add({0, 1, 2}, {0, 1, 2});
   start({0, 1, 2});
   EXPECT_TRUE(are_one_cluster({0, 1, 2}, 2'000));
 }
 
-TEST_F(FoundingScenarios, TwoWaitForTheOneThatIsLate) {
+TEST_F(FoundingScenarios, WaitsForALateSeed) {
   add({0, 1, 2}, {0, 1, 2});
   start({0, 1});
   world_.run_ms(60'000);
@@ -63,7 +63,7 @@ TEST_F(FoundingScenarios, TwoWaitForTheOneThatIsLate) {
   EXPECT_TRUE(are_one_cluster({0, 1, 2}, 2'000));
 }
 
-TEST_F(FoundingScenarios, ASeedThatIsNeverThereIsNamedUntilItIsTakenOut) {
+TEST_F(FoundingScenarios, UnreachableSeedBlocksFormationUntilRemoved) {
   constexpr std::size_t kNobody = 3;
   add({0, 1, 2}, {0, 1, 2, kNobody});
   start({0, 1, 2});
@@ -71,7 +71,7 @@ TEST_F(FoundingScenarios, ASeedThatIsNeverThereIsNamedUntilItIsTakenOut) {
   for (const std::size_t node : {0, 1, 2}) {
     EXPECT_FALSE(world_.machine(node).document());
     EXPECT_TRUE(world_.has_logged(node, World::text(kNobody)));
-    EXPECT_TRUE(world_.disk(node)->promised_to.is_none()) << "nobody is bound meanwhile";
+    EXPECT_TRUE(world_.disk(node)->promised_to.is_none()) << "a waiting node makes no promise";
   }
   for (const std::size_t node : {0, 1, 2}) {
     set_seeds(node, {0, 1, 2});
@@ -93,8 +93,8 @@ TEST_F(FoundingScenarios, AFounderThatLosesItsDiskAtAnyPointLeavesOneCluster) {
     for (std::size_t node = 1; node < 3; ++node) {
       founder = world.machine(node).self() < world.machine(founder).self() ? node : founder;
     }
-    world.run_until([&] { return world.has_logged(founder, "Founding cluster"); }, 5'000);
-    world.run_ms(after_ms);  // up to when all have the document
+    world.run_until([&] { return world.has_logged(founder, "Forming cluster"); }, 5'000);
+    world.run_ms(after_ms);  // By the last value, all nodes have the configuration.
     world.wipe(founder);
     world.run_ms(1'000);
     world.start(founder);
@@ -108,8 +108,8 @@ TEST_F(FoundingScenarios, AFounderThatLosesItsDiskAtAnyPointLeavesOneCluster) {
   }
 }
 
-// Founded apart from each other, then told to find each other: their operator meant one cluster.
-TEST_F(FoundingScenarios, TwoClustersThatNameEachOtherStayTwo) {
+// Two clusters form separately, and are then given each other's nodes as seeds.
+TEST_F(FoundingScenarios, ClustersThatListEachOtherAsSeedsDoNotMerge) {
   add({0, 1}, {0, 1});
   add({2, 3}, {2, 3});
   start({0, 1, 2, 3});
@@ -125,11 +125,11 @@ TEST_F(FoundingScenarios, TwoClustersThatNameEachOtherStayTwo) {
   world_.restart(2);
   world_.run_ms(10'000);
   for (const std::size_t node : {0, 2}) {
-    EXPECT_THAT(fatal_of(node), HasSubstr(id_text(first))) << "says which two they are";
+    EXPECT_THAT(fatal_of(node), HasSubstr(id_text(first))) << "the error names both clusters";
     EXPECT_THAT(fatal_of(node), HasSubstr(id_text(second)));
   }
   for (const std::size_t node : {1, 3}) {
-    EXPECT_FALSE(world_.driver(node).fatal) << "nobody told these to look elsewhere";
+    EXPECT_FALSE(world_.driver(node).fatal) << "these nodes have no foreign seeds";
     EXPECT_TRUE(world_.has_logged(node, "Refused a message from a member of another cluster"));
     EXPECT_GT(world_.machine(node).metrics().foreign_messages, 0u);
   }
@@ -147,8 +147,8 @@ TEST_F(FoundingScenarios, TwoClustersThatNameEachOtherStayTwo) {
   EXPECT_EQ(cluster_of(2), second);
 }
 
-// What reaches a member of the one from the other, by whatever mistake.
-TEST_F(FoundingScenarios, NothingOfAnotherClusterIsTaken) {
+// A member receives messages from another cluster by mistake.
+TEST_F(FoundingScenarios, MessagesFromAnotherClusterAreRejected) {
   add({0, 1}, {0, 1});
   add({2}, {});
   start({0, 1, 2});
@@ -194,8 +194,9 @@ TEST_F(FoundingScenarios, NothingOfAnotherClusterIsTaken) {
   EXPECT_EQ(link.error(), FrameError::kForeignCluster);
 }
 
-// Found by the simulator: two such nodes took each other for the cluster, for good.
-TEST(WhoTookAPlaceOfThePast, BelievesTheNewNodesAtItsMembersAddresses) {
+// Regression test: two wiped nodes that had resumed outdated identities formed a separate cluster
+// forever.
+TEST(NodeWithOutdatedIdentity, AcceptsConfigurationsOnlyFromMemberAddresses) {
   World world(7);
   for (std::size_t node = 0; node < 2; ++node) {
     world.start(world.add({0, 1}));
@@ -203,7 +204,7 @@ TEST(WhoTookAPlaceOfThePast, BelievesTheNewNodesAtItsMembersAddresses) {
   ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other({0, 1}); }, 5'000));
   world.wipe(1);
   world.start(1);
-  ASSERT_TRUE(world.run_until([&] { return world.has_logged(1, "taking its place"); }, 5'000));
+  ASSERT_TRUE(world.run_until([&] { return world.has_logged(1, "rejoining as that member"); }, 5'000));
   world.run_ms(200);
   world.hang(0, true);
 
@@ -216,7 +217,7 @@ TEST(WhoTookAPlaceOfThePast, BelievesTheNewNodesAtItsMembersAddresses) {
   later->epoch = 100;
   world.inject(1, World::address(5), DocumentOffer{sender, later});
   world.run_ms(500);
-  EXPECT_FALSE(world.driver(1).left.has_value()) << "a stranger's word";
+  EXPECT_FALSE(world.driver(1).left.has_value()) << "an offer from an unknown address is ignored";
   world.inject(1, World::address(0), DocumentOffer{sender, later});
   world.run_ms(500);
   EXPECT_TRUE(world.driver(1).left.has_value());

@@ -1,6 +1,6 @@
-// What gossip must not do. S3, 20 July 2008: single flipped bits in gossip, which had no checksum,
-// made servers out to have failed; the word spread faster than it could be refuted, and took the
-// service down for hours, until all gossip was stopped and cleared everywhere.
+// Replays the Amazon S3 outage of 20 July 2008. Gossip messages had no checksum, and single flipped
+// bits marked servers as failed. The false state spread faster than it could be refuted, and the
+// service was down for hours until all gossip state was cleared.
 
 #include <gmock/gmock.h>
 
@@ -20,7 +20,7 @@ constexpr NodeId kAlice = 1;
 constexpr NodeId kBob = 2;
 constexpr NodeId kCarol = 3;
 
-/// Bob, who sees Alice and Carol up, at a moment when Alice's gossip reaches him.
+/// A node that considers Alice and Carol up, and is about to receive gossip from Alice.
 class Bob {
  public:
   Bob() : swim_(kBob, SwimConfig{}, 7) {
@@ -42,7 +42,7 @@ class Bob {
     effects_ = {};
   }
 
-  /// Takes a frame off the link as a node does; whether any message came out of it.
+  /// Receives a frame as a node would. Returns true if it yielded a gossip message.
   bool take_frame(const std::string& bytes) {
     FrameReader reader;
     std::ranges::copy(bytes, reader.writable(bytes.size()).begin());
@@ -74,7 +74,7 @@ class Bob {
   SwimEffects effects_;
 };
 
-/// Alice says that Carol is well.
+/// Returns a message in which Alice reports that Carol is alive.
 std::string gossip_payload() {
   Gossip gossip{{kAlice, 1001, 77}, 1'700'000'000'000, {1, 2, 3, 4}, {}};
   gossip.message.kind = SwimKind::kPing;
@@ -106,7 +106,7 @@ TEST(GossipScenarios, AFlippedBitAnywhereInAFrameChangesNothing) {
   EXPECT_TRUE(bob.take_frame(frame));
 }
 
-// Shape and bounds alone would not have helped: here is why there are checksums.
+// Shows that validating the message format is not enough, so frames need checksums.
 TEST(GossipScenarios, WithoutTheFramesChecksumSomeFlippedBitsWouldBeBelieved) {
   const std::string payload = gossip_payload();
   std::size_t believed = 0;

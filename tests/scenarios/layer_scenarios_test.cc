@@ -1,5 +1,4 @@
-// Keys that get an n of their own, another one, or none, while they are written and read
-// (docs/design/keyspaces.md, "An n of its own").
+// Changes a keyspace's N while its keys are written and read (docs/design/keyspaces.md).
 
 #include <gtest/gtest.h>
 
@@ -21,7 +20,8 @@ using reaping_test::exchange;
 using reaping_test::held;
 using reaping_test::kLongAgoMs;
 
-constexpr uint16_t kLayer = kPartitions + kPartition;  // the same slots' partition of the layer
+// The partition of the same slots in the keyspace's layer.
+constexpr uint16_t kLayer = kPartitions + kPartition;
 
 Operation operation_on(const KeyRef& key, OpKind kind, std::string_view value = {}) {
   Operation made;
@@ -54,7 +54,7 @@ std::string get(World& world, NodeId node, const KeyRef& key) {
   return state.siblings.empty() ? "nil" : std::string(state.siblings.back().value.bytes());
 }
 
-/// The document in which keys that begin with k have so many copies; 0: as all others.
+/// Sets N for the keys that start with k in the configuration. 0 selects the cluster's default.
 void want_copies(World& world, uint8_t copies, uint8_t quorum = 0) {
   ++world.document.epoch;
   Keyspace row;
@@ -80,7 +80,7 @@ Progress progress_of(World& world) {
   return progress;
 }
 
-/// The next epoch's document, if its time has come.
+/// Advances the moves in a new epoch. Returns false if none can advance.
 bool step(World& world) {
   const Progress progress = progress_of(world);
   ++world.document.epoch;
@@ -95,7 +95,7 @@ void install_everywhere(World& world) {
   world.install(world.document.flush_stamp);
 }
 
-/// Until no partition moves. `between`: at each stage.
+/// Runs until no partition is moving, and calls `between` at each stage.
 template <typename Between>
 void move_on(World& world, Between between) {
   for (int stage = 0; stage < 20; ++stage) {
@@ -131,14 +131,14 @@ std::vector<NodeId> owners(const World& world, PartitionIndex partition) {
 
 struct Change {
   uint32_t nodes;
-  std::vector<uint8_t> copies;  // one after the other
+  std::vector<uint8_t> copies;  // The successive values of N.
 };
 
 class LayerScenarios : public testing::TestWithParam<Change> {};
 
-// Each write is acknowledged before, while or after the number of copies changes, and read from
-// every node afterwards; nobody keeps what it does not own; and exchanges find nothing to do.
-TEST_P(LayerScenarios, NoWriteIsLostWhileTheNumberOfCopiesChanges) {
+// Writes before and during each change of N, and then reads from every node. Only replicas may hold
+// the keys, and anti-entropy must find nothing to repair.
+TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
   World world(31, GetParam().nodes, 3);
   world.pulls_documents = true;
   const KeyRef other = make_key("other", kPartitions);
@@ -197,8 +197,9 @@ INSTANTIATE_TEST_SUITE_P(Copies, LayerScenarios,
                          testing::Values(Change{3, {1}}, Change{3, {2, 0, 1}}, Change{5, {5}},
                                          Change{5, {2, 5, 0, 4}}, Change{4, {5, 1}}));
 
-// A request of who has not heard of the layer finds no replica that has, and is asked again.
-TEST(LayerScenarios, NoQuorumIsMetByNodesThatPutAKeyIntoDifferentPartitions) {
+// Replicas that know the new layer reject a request from a node that does not, and that node
+// retries.
+TEST(LayerScenarios, QuorumMustAgreeOnTheKeysPartition) {
   World world(32, 3);
   const KeyRef key = world.key(1);
   set(world, 1, key, "old");
@@ -207,7 +208,7 @@ TEST(LayerScenarios, NoQuorumIsMetByNodesThatPutAKeyIntoDifferentPartitions) {
   world.install_document(world.peer(3));
   const ClientToken token = submit(world, 1, operation_on(key, OpKind::kSet, "new"));
   world.deliver_all();
-  ASSERT_FALSE(world.peer(1).outcomes.contains(token)) << "two refuse it, as of another step";
+  ASSERT_FALSE(world.peer(1).outcomes.contains(token)) << "two replicas reject the old epoch";
   world.install_document(world.peer(1));
   world.settle();
   ASSERT_TRUE(world.peer(1).outcomes.contains(token));
@@ -215,7 +216,7 @@ TEST(LayerScenarios, NoQuorumIsMetByNodesThatPutAKeyIntoDifferentPartitions) {
   EXPECT_EQ(get(world, 2, key), "new");
 }
 
-TEST(LayerScenarios, ACopySplitOffAFillingOneIsFilling) {
+TEST(LayerScenarios, SplitReplicaInheritsTheBootstrapState) {
   World world(33, 3);
   set(world, 1, world.key(1), "v");
   world.peer(3).shard().copies().at(kPartition).state = CopyState::kFilling;
@@ -227,14 +228,14 @@ TEST(LayerScenarios, ACopySplitOffAFillingOneIsFilling) {
   EXPECT_EQ(world.peer(1).shard().copies().at(kLayer).state, CopyState::kWhole);
 }
 
-// Who has heard of the layer leaves its keys out of the pages of the partition that it was split
-// off: a copy that is filled from such pages would lack them, and count as whole in both.
-TEST(LayerScenarios, ACopyIsNotFilledFromPagesWithoutTheLayersKeys) {
+// A node that knows the new layer omits its keys from the original partition's pages. A replica
+// that bootstrapped from those pages would lack the keys, yet count as complete in both partitions.
+TEST(LayerScenarios, BootstrapRejectsPagesWithoutTheLayersKeys) {
   World world(36, 3);
   const KeyRef key = world.key(1);
   ++world.document.epoch;
   start_moves(&world.document);
-  ASSERT_TRUE(world.document.moves.empty()) << "the lists' order is the claim's: they stay";
+  ASSERT_TRUE(world.document.moves.empty()) << "the ring is already balanced";
   install_everywhere(world);
   set(world, 1, key, "v");
   want_copies(world, 4);
@@ -250,7 +251,7 @@ TEST(LayerScenarios, ACopyIsNotFilledFromPagesWithoutTheLayersKeys) {
   EXPECT_FALSE(held(world.peer(3), key).never_written());
 }
 
-TEST(LayerScenarios, AKeyIsCountedWhereItBelongsFromTheSplitOn) {
+TEST(LayerScenarios, KeyIsCountedInItsNewPartitionAfterASplit) {
   World world(34, 3);
   const KeyRef key = world.key(1);
   set(world, 1, key, "v");
@@ -267,8 +268,8 @@ TEST(LayerScenarios, AKeyIsCountedWhereItBelongsFromTheSplitOn) {
   }
 }
 
-// What a copy may not take in is known to a start between the split and the next round.
-TEST(LayerScenarios, ALayersRoundMarkIsTheOneItWasSplitOffWithUntilItHasItsOwn) {
+// A node that restarts between the split and the next reap round must still reject reaped data.
+TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
   World world(35, 3);
   const Round agreed = stamp_at_ms(kLongAgoMs);
   const KeyRef mark = KeyRef::round_mark(kPartition, kPartitions);
@@ -287,7 +288,7 @@ TEST(LayerScenarios, ALayersRoundMarkIsTheOneItWasSplitOffWithUntilItHasItsOwn) 
   world.restart(1);
   EXPECT_EQ(mark_of(1, kLayer).round, agreed);
   EXPECT_EQ(mark_of(1, kLayer).clean, agreed);
-  // Later rounds are each partition's own.
+  // After the split, each partition has its own reap rounds.
   const State old = world.state(5, kLongAgoMs, "deleted long ago");
   State tombstone = old;
   apply_register(tombstone, {stamp_at_ms(kLongAgoMs + 1), 6}, nullptr);
@@ -324,9 +325,9 @@ TEST(LayerScenarios, ALayersRoundMarkIsTheOneItWasSplitOffWithUntilItHasItsOwn) 
   EXPECT_EQ(mark_of(holding[0], kPartition).round, agreed);
 }
 
-// While a list is longer than n, R by the new numbers are fewer than meet W by the old ones, and
-// fewer than meet W of the new list among all that are read still.
-TEST(LayerScenarios, AReadMeetsEachWriteWhileCopiesBecomeFewer) {
+// While the preference list is longer than the new N, the new R is too small to overlap the write
+// quorums.
+TEST(LayerScenarios, ReadQuorumsOverlapWritesWhileNShrinks) {
   World world(37, 5, 3);
   const KeyRef key = world.key(1);
   want_copies(world, 5, 3);
@@ -348,9 +349,9 @@ TEST(LayerScenarios, AReadMeetsEachWriteWhileCopiesBecomeFewer) {
   EXPECT_EQ(get(world, 5, key), "v");
 }
 
-// Other copies are still moving, so those of this key can't begin to yet. W by the new numbers are
-// fewer than meet each other among the five, and of two SETs the later one would be hidden.
-TEST(LayerScenarios, AWriteMeetsEachWriteWhileCopiesAreToBecomeFewer) {
+// The key's partition cannot shrink yet, as if other partitions were still moving. Among five
+// replicas, two quorums of the new W would not overlap, so an earlier SET could hide a later one.
+TEST(LayerScenarios, WriteQuorumsOverlapBeforeNShrinks) {
   World world(39, 5, 3);
   const KeyRef key = world.key(1);
   want_copies(world, 5, 3);
@@ -380,9 +381,9 @@ void gone(World& world, NodeId node) {
   }
 }
 
-// Of W that have a write one is removed; then n falls to how many are left. Among as many as the
-// new n wants to be read there need be none of the others.
-TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
+// One of the W replicas that hold a write is removed, and then N is lowered to the remaining
+// number. A read quorum of the new N could miss the write.
+TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   World world(38, 4, 2);
   const KeyRef key = world.key(1);
   want_copies(world, 4);
@@ -413,7 +414,7 @@ TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
   want_copies(world, 3);
   install_everywhere(world);
   gone(world, 4);
-  // Node 3 alone has it, and is silent: no read that passes it by may be taken for one of all.
+  // Only node 3 has the write, and it is unresponsive. A command must not succeed without it.
   world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   Operation increment = operation_on(key, OpKind::kModify);
   increment.modification = Modification::kIncrement;
@@ -425,7 +426,7 @@ TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
   gone(world, 4);
   world.pass_ms(6'000);
   move_on(world, [](int) {});
-  // Once all owners have met what the others had, as many as n wants are enough.
+  // Once all replicas have exchanged their data, a quorum of the new N is enough.
   world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   const ClientToken token = submit(world, 1, increment);
   world.pass_ms(3'000);
@@ -434,7 +435,7 @@ TEST(LayerScenarios, ARemovedCopyIsMissedOnceByAnNThatFalls) {
   EXPECT_EQ(world.peer(1).outcomes.at(token).integer, 11);
 }
 
-// Layers that may have hints which can't go anywhere don't hold up those that can.
+// Layers with undeliverable hints must not delay the hints of other partitions.
 TEST(LayerScenarios, HintsOfAllPartitionsAreDeliveredAtOnce) {
   World world(39, 3);
   want_copies(world, 2);
@@ -459,9 +460,9 @@ TEST(LayerScenarios, HintsOfAllPartitionsAreDeliveredAtOnce) {
   EXPECT_EQ(hints(), 0U);
 }
 
-// A node that held none of the keys has nothing that could have been reaped: what it acknowledges
-// counts from the beginning.
-TEST(LayerScenarios, ACopyThatArrivesInALayerIsNotEmptiedFirst) {
+// A node that held none of the keys cannot hold reaped data, so its acknowledgements count
+// immediately.
+TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   World world(47, 4, 3);
   const Round agreed = stamp_at_ms(kLongAgoMs);
   State state;
@@ -485,8 +486,9 @@ TEST(LayerScenarios, ACopyThatArrivesInALayerIsNotEmptiedFirst) {
   EXPECT_EQ(arriving.metrics().emptied_copies, 0U);
 }
 
-// A hint that waits for the engine while its key gets a layer is barred by that layer's rounds.
-TEST(LayerScenarios, AHintThatWaitedOverTheSplitGoesByItsLayersRounds) {
+// If a key moves to a new layer while its hint waits for the engine, that layer's reap rounds apply
+// to the hint.
+TEST(LayerScenarios, HintPendingDuringASplitObeysTheNewLayersRounds) {
   World world(40, 4, 3);
   const KeyRef key = world.key(1);
   Replicate hint;
@@ -510,7 +512,7 @@ TEST(LayerScenarios, AHintThatWaitedOverTheSplitGoesByItsLayersRounds) {
   world.peer(4).shard().receive(1, bar, world.now);
   ASSERT_EQ(world.peer(4).shard().copies().at(kLayer).mark.bar, bar.round);
   world.deliver_all();
-  EXPECT_EQ(world.peer(4).shard().hints().pending_count(), 0U) << "it has said that it has none";
+  EXPECT_EQ(world.peer(4).shard().hints().pending_count(), 0U) << "the node has reported having no hints";
 }
 
 }  // namespace

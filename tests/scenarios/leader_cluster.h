@@ -227,7 +227,7 @@ class LeaderCluster : public testing::Test {
     config.quorum = quorum;
     configure(config);
   }
-  /// Installs the document on all nodes under a new epoch of the partition.
+  /// Installs the configuration on all nodes with a new epoch for every partition.
   void advance_epoch() {
     world_.document.epochs.assign(exchange_test::kPartitions, ++world_.document.epoch);
     for (auto& peer : world_.peers) {
@@ -271,7 +271,7 @@ class LeaderCluster : public testing::Test {
   std::map<ClientToken, NodeId> submitted_at_;
   std::deque<std::function<void()>> in_flight_;
   std::deque<std::function<void()>> delayed_;
-  bool is_delayed_ = false;  // the message that is being sent
+  bool is_delayed_ = false;  // True if the message being sent must be held back.
   std::set<std::pair<NodeId, NodeId>> broken_;
 };
 

@@ -51,7 +51,7 @@ TEST_P(FaultDuringRequest, LeaderFails) {
   expect_one_execution([this] { take_down(1); });
 }
 
-TEST_P(FaultDuringRequest, LeaderFallsSilent) {
+TEST_P(FaultDuringRequest, LeaderIsUnresponsive) {
   expect_one_execution([this] { isolate(1); });
 }
 
@@ -233,7 +233,7 @@ TEST_F(Failover, ShortenedPreferenceListKeepsCommittedWrites) {
   EXPECT_EQ(run(3, increment()).integer, 2);
 }
 
-TEST_F(Failover, SilentLeaderIsReplacedWithin250Milliseconds) {
+TEST_F(Failover, UnresponsiveLeaderIsReplacedWithin250Milliseconds) {
   isolate(1);
   const uint64_t began_us = world_.now.mono_us;
   run(4, increment());

@@ -1,6 +1,5 @@
-// Published cases in which stores of this kind lost acknowledged writes, or made siblings of one
-// write, played here with whole shards. Each names its source; docs/published-failures.md lists
-// them all.
+// Replays published cases in which similar stores lost acknowledged writes or turned one write into
+// siblings. Each test cites its source, and docs/published-failures.md lists them all.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -24,7 +23,7 @@ using exchange_test::World;
 using testing::ElementsAre;
 using testing::UnorderedElementsAre;
 
-/// A world whose nodes are asked by clients, all of them for one key.
+/// A test cluster whose clients all use one key.
 class Store : public World {
  public:
   using World::World;
@@ -33,14 +32,14 @@ class Store : public World {
     peer(at).shard().submit(++last_token_, operation, now);
     return last_token_;
   }
-  /// Null while it is under way.
+  /// Returns null while the request is running.
   const Outcome* outcome(NodeId at, ClientToken token) {
     const auto found = peer(at).outcomes.find(token);
     return found == peer(at).outcomes.end() ? nullptr : &found->second;
   }
   Outcome run(NodeId at, const Operation& operation) {
     const ClientToken token = submit(at, operation);
-    pass_ms(10);  // less than a passer waits before it asks another
+    pass_ms(10);  // This is shorter than the forwarding timeout.
     const Outcome* ended = outcome(at, token);
     EXPECT_NE(ended, nullptr) << "not answered";
     return ended != nullptr ? *ended : Outcome{};
@@ -70,7 +69,7 @@ class Store : public World {
     }
     return result;
   }
-  /// What a quorum shows a client of the node.
+  /// Returns the values of a quorum read at this node.
   std::vector<std::string> read(NodeId at) { return values(run(at, get()).state); }
   std::string stored_key() {
     std::string stored;
@@ -91,7 +90,7 @@ class Store : public World {
       return (is_in(side, from) && is_in(other, to)) || (is_in(other, from) && is_in(side, to));
     };
   }
-  /// All partitions move; which step it is, nodes learn by install_document().
+  /// Puts all partitions into this phase of a move. Nodes learn of it through install_document().
   void plan_move(const std::vector<NodeId>& to, MovePhase phase) {
     ++document.epoch;
     document.epochs.assign(kPartitions, document.epoch);
@@ -117,16 +116,16 @@ class Store : public World {
   ClientToken last_token_ = 0;
 };
 
-// A copy that coordinates and whose disk has lost what it held of a key stamped anew from where it
-// believed to be; the others held later stamps of it, took the write for an old one, and repair
-// removed it everywhere (https://github.com/basho/riak_kv/issues/679). Here stamps are times, the
-// copy becomes another actor, and until it is filled others coordinate.
-TEST(LostWriteScenarios, ACopyThatLostARecordIsAnotherActorFromThenOn) {
+// In Riak, a coordinator that had lost a key restarted its counter. The other replicas discarded
+// its next write as old, and repair removed it everywhere
+// (https://github.com/basho/riak_kv/issues/679). In Kindred, dots use timestamps, the replica
+// becomes a new actor, and other nodes coordinate until it is bootstrapped.
+TEST(LostWriteScenarios, ReplicaThatLostARecordBecomesANewActor) {
   Store store(1, /*nodes=*/3);
   ASSERT_EQ(store.run(1, store.put({}, "acknowledged")).code, OutcomeCode::kOk);
   const ActorId before = store.peer(1).shard().copies().at(kPartition).actor;
   store.peer(1).shard().found_corrupt(store.key(1));
-  ASSERT_EQ(store.peer(1).engine().count(store.stored_key()), 0U) << "put aside";
+  ASSERT_EQ(store.peer(1).engine().count(store.stored_key()), 0U) << "the record is quarantined";
   ASSERT_EQ(store.run(1, store.put({}, "blind")).code, OutcomeCode::kOk);
   store.settle();
   EXPECT_NE(store.peer(1).shard().copies().at(kPartition).actor, before);
@@ -136,9 +135,9 @@ TEST(LostWriteScenarios, ACopyThatLostARecordIsAnotherActorFromThenOn) {
   }
 }
 
-// The same where nobody notices: a disk that called synced what it had not kept, or an older copy
-// of the directory put back. A vector entry under the old actor would claim what was lost.
-TEST(LostWriteScenarios, ACopyThatComesBackWithLessIsAnotherActor) {
+// Data can also be lost unnoticed, through a false sync or a restored backup. A version vector
+// entry of the old actor would then cover the lost write.
+TEST(LostWriteScenarios, ReplicaThatRestartsWithLessDataBecomesANewActor) {
   Store store(2, /*nodes=*/3);
   ASSERT_EQ(store.run(1, store.put({}, "kept by the others")).code, OutcomeCode::kOk);
   store.settle();
@@ -152,10 +151,10 @@ TEST(LostWriteScenarios, ACopyThatComesBackWithLessIsAnotherActor) {
   }
 }
 
-// The doomstone: a tombstone that a fallback still held was handed over after all others had been
-// reaped and the key written anew. The new write's count had begun at 1 again, so the tombstone
-// covered it (https://github.com/basho/riak_kv/pull/1094). Here an actor's stamps never come again.
-TEST(LostWriteScenarios, ATombstoneThatComesLateDoesNotTakeTheNextWriteAlong) {
+// Riak's "doomstone": a fallback node delivered a tombstone after the key had been reaped and
+// written again. The new write's counter had restarted at 1, so the tombstone covered it
+// (https://github.com/basho/riak_kv/pull/1094). In Kindred, an actor never reuses a timestamp.
+TEST(LostWriteScenarios, LateTombstoneDoesNotDeleteANewerWrite) {
   Store store(3, /*nodes=*/3);
   const Outcome first = store.run(1, store.put({}, "old"));
   std::optional<Replicate> late;
@@ -172,7 +171,7 @@ TEST(LostWriteScenarios, ATombstoneThatComesLateDoesNotTakeTheNextWriteAlong) {
   ASSERT_TRUE(late.has_value());
   store.observe = nullptr;
   for (auto& one : store.peers) {
-    one->engine().erase(store.stored_key());  // reaped
+    one->engine().erase(store.stored_key());  // Simulates reaping.
   }
   ASSERT_EQ(store.run(1, store.put({}, "new")).code, OutcomeCode::kOk);
 
@@ -186,11 +185,11 @@ TEST(LostWriteScenarios, ATombstoneThatComesLateDoesNotTakeTheNextWriteAlong) {
   }
 }
 
-// A vnode that was handing its partition over coordinated a put and forwarded it as it had come, so
-// that the receiver coordinated it too: two versions of one put, of which its client's context knew
-// one; they piled up (https://github.com/basho/riak_kv/issues/1046). Here a request is passed on
-// once, and whoever gets it runs it, refuses it, or sends the state that it has stamped.
-TEST(LostWriteScenarios, AWriteWhileItsPartitionMovesIsOneVersion) {
+// During a handoff, a Riak vnode coordinated a put and also forwarded it, so the receiver
+// coordinated it again. The client's context covered only one of the two versions, and siblings
+// accumulated (https://github.com/basho/riak_kv/issues/1046). In Kindred, only one node coordinates
+// a DPUT, and it replicates the resulting state.
+TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
   Store store(4, /*nodes=*/5, /*copies=*/3);
   store.pulls_documents = true;
   ClientContext context;
@@ -217,11 +216,11 @@ TEST(LostWriteScenarios, AWriteWhileItsPartitionMovesIsOneVersion) {
   EXPECT_EQ(number, 15);
 }
 
-// While nodes joined, a put was forwarded twice, its acknowledgement went to the wrong node, and
-// the first one ran it again seconds later, over what had been acknowledged meanwhile
-// (https://github.com/basho/riak_kv/issues/1754). Here whoever has passed a write on waits for its
-// answer, and says that the outcome is unknown where none comes.
-TEST(LostWriteScenarios, AWriteThatWasPassedOnIsNotRunAgainLater) {
+// While Riak nodes joined, a put was forwarded twice and acknowledged to the wrong node. The first
+// node repeated it seconds later, overwriting newer writes
+// (https://github.com/basho/riak_kv/issues/1754). Kindred reports an unknown outcome if another
+// write may have replaced a forwarded one.
+TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
   Store store(5, /*nodes=*/4, /*copies=*/3);
   store.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 4; };
   const ClientToken first = store.submit(4, store.operation(OpKind::kSet, "one"));
@@ -239,9 +238,9 @@ TEST(LostWriteScenarios, AWriteThatWasPassedOnIsNotRunAgainLater) {
   }
 }
 
-// And what a join itself could lose: the old owners acknowledge among themselves while the new ones
-// are read already. Here a write meets W of both lists while its partition moves.
-TEST(LostWriteScenarios, OldOwnersAloneAcknowledgeNothingOnceTheNewOnesAreRead) {
+// A join could lose writes that only the old replicas acknowledge while reads already use the new
+// ones. A moving partition therefore needs W of both lists.
+TEST(LostWriteScenarios, OldReplicasAloneCannotAcknowledgeDuringAMove) {
   Store store(6, /*nodes=*/5, /*copies=*/3);
   store.plan_move({1, 4, 5}, MovePhase::kReadOld);
   store.install_everywhere();
@@ -262,8 +261,8 @@ TEST(LostWriteScenarios, OldOwnersAloneAcknowledgeNothingOnceTheNewOnesAreRead) 
   EXPECT_THAT(store.read(4), ElementsAre("after"));
 }
 
-/// A client that keeps a set of numbers under the key: it writes what it knows of the set and one
-/// more, and merges what it is shown.
+/// A client that stores a set of numbers in the key. It merges the siblings that it reads, and adds
+/// one number with each write.
 class SetClient {
  public:
   SetClient(Store& store, NodeId at) : store_(store), at_(at) {}
@@ -276,7 +275,7 @@ class SetClient {
     }
     context_ = context_of_read(shown.state);
   }
-  /// Goes on from what it was told of its last write.
+  /// Adds a number, using the context of the client's last read or write.
   void add(int number, std::set<int>* acknowledged) {
     known_.insert(number);
     std::string text;
@@ -310,11 +309,11 @@ class SetClient {
   std::set<int> known_;
 };
 
-// Jepsen ran a set in Riak through a cut, with last-write-wins: acknowledged additions were lost
-// without bound, as one side's whole history gave way to the other's last write
-// (https://aphyr.com/posts/285-call-me-maybe-riak). Here a DPUT replaces what its context covers
-// and nothing else, on either side.
-TEST(LostWriteScenarios, ASetThatBothSidesOfACutAddToLosesNothing) {
+// Jepsen showed that Riak with last-write-wins loses acknowledged set additions in a network
+// partition, because one side's last write replaces the other side's history
+// (https://aphyr.com/posts/285-call-me-maybe-riak). A DPUT replaces only the versions that its
+// context covers.
+TEST(LostWriteScenarios, SetKeepsAdditionsFromBothSidesOfANetworkPartition) {
   Store store(7, /*nodes=*/3);
   std::vector<SetClient> clients = {{store, 1}, {store, 1}, {store, 2}, {store, 3}};
   std::set<int> acknowledged;
@@ -335,11 +334,11 @@ TEST(LostWriteScenarios, ASetThatBothSidesOfACutAddToLosesNothing) {
     store.peer(at).shard().set_alive(other, false, store.now);
   }
   all_add(14);
-  // What another client of the same node wrote since this one looked is not this one's to replace.
+  // A client must not replace what another client of the same node wrote since its last read.
   clients[1].add(++number, &acknowledged);
   clients[3].add(++number, &acknowledged);
   store.is_cut = nullptr;
-  store.install(store.document.flush_stamp);  // all see each other
+  store.install(store.document.flush_stamp);  // This also marks all nodes as up.
   store.settle();
   store.repair_all();
   EXPECT_EQ(acknowledged.size(), 74U);

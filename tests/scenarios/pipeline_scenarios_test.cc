@@ -1,4 +1,4 @@
-// Clients that send ahead, by seeds: each one's requests on a key take effect in their order
+// Randomised tests that a client's pipelined requests on a key take effect in order
 // (docs/design/requests.md).
 #include <gtest/gtest.h>
 
@@ -16,13 +16,13 @@ namespace kindred {
 
 namespace {
 
-/// Four nodes, of which three own all keys. Links keep their order, and are each as slow as they
-/// like. Owners change, and each node hears of that in its own time.
+/// Four nodes, three of which replicate all keys. Connections preserve order but have random
+/// delays. The preference list changes, and each node learns of that at a random time.
 class PipelinedCluster {
  public:
   struct Harm {
-    bool nodes_hang = false;    // for longer than it takes to be passed over
-    bool frames_split = false;  // what was sent in one turn may arrive in two
+    bool nodes_hang = false;  // Nodes freeze long enough to be bypassed.
+    bool frames_split = false;  // Messages that were sent together may arrive separately.
   };
 
   PipelinedCluster(uint64_t seed, Harm harm) : world_(seed, kNodes, 3), harm_(harm) {
@@ -54,7 +54,8 @@ class PipelinedCluster {
  private:
   static constexpr NodeId kNodes = 4;
 
-  /// Has a key to itself. Increments it, or else reads it and sets it to the request's token.
+  /// A client with its own key. It either increments the key, or reads it and sets it to the
+  /// request's token.
   struct Client {
     NodeId node = 0;
     bool counts = false;
@@ -104,7 +105,7 @@ class PipelinedCluster {
     }
   }
 
-  /// One millisecond.
+  /// Advances the cluster by one millisecond.
   void take_turn() {
     world_.now.mono_us += 1000;
     world_.now.cluster_ms += 1;
@@ -116,7 +117,7 @@ class PipelinedCluster {
       }
     }
     world_.deliver_all();
-    ++world_.now.mono_us;  // what is sent from here on is in other frames
+    ++world_.now.mono_us;  // Messages sent from here on belong to new frames.
     for (NodeId node = 1; node <= kNodes; ++node) {
       if (hangs(node)) {
         continue;
@@ -143,8 +144,8 @@ class PipelinedCluster {
     }
   }
 
-  /// A read shows the last write that was acknowledged before it, or an earlier request's unknown
-  /// one.
+  /// A read must return the last acknowledged write, or an earlier request's write of unknown
+  /// outcome.
   void judge_reads(const Client& client) {
     std::string last;
     std::set<std::string> unknown;
@@ -174,7 +175,7 @@ class PipelinedCluster {
   uint64_t hangs_until_us_ = 0;
 };
 
-/// How many requests failed.
+/// Runs all seeds and returns the number of failed requests.
 uint64_t run_pipelines(PipelinedCluster::Harm harm) {
   uint64_t errors = 0;
   for (uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
@@ -186,7 +187,7 @@ uint64_t run_pipelines(PipelinedCluster::Harm harm) {
   return errors;
 }
 
-TEST(Pipelines, NothingFailsWhereOnlyTheOwnersChange) {
+TEST(Pipelines, SucceedWhileThePreferenceListChanges) {
   EXPECT_EQ(run_pipelines({}), 0U);
 }
 
@@ -194,7 +195,7 @@ TEST(Pipelines, KeepTheirOrderWhileNodesHang) {
   run_pipelines({.nodes_hang = true});
 }
 
-TEST(Pipelines, KeepTheirOrderWhereAnOwnerTakesOnlyTheLaterOnes) {
+TEST(Pipelines, KeepTheirOrderWhenFramesAreSplit) {
   run_pipelines({.frames_split = true});
 }
 

@@ -1,5 +1,4 @@
-// What copies that come back, hints that come back, and memories of reaped keys may vouch for
-// (docs/design/reaping.md).
+// Tests reap round marks with restarted replicas and restored hints (docs/design/reaping.md).
 
 #include <gtest/gtest.h>
 
@@ -37,7 +36,7 @@ const Copy& copy(World& world, NodeId id) {
   return world.peer(id).shard().copies().at(kPartition);
 }
 
-/// A new process of node `id`, over an empty engine, whose copies are `copies`.
+/// Restarts a node with an empty engine and its replicas in the state `copies`.
 Peer& begin_anew(World& world, NodeId id, CopyState copies) {
   world.peers[id - 1] = std::make_unique<Peer>(world, id);
   Peer& peer = world.peer(id);
@@ -50,8 +49,8 @@ void see_all(World& world, Peer& peer) {
   }
 }
 
-// Node 3 voted, and its machine crashed: the mark with the vote is there, the tombstone is not.
-TEST(ReapMarks, ACopyThatFillsVouchesForNoVoteOfItsLifeBefore) {
+// Node 3 votes and its machine crashes. The mark with its vote survives, but the tombstone is lost.
+TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
   World world(31, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -76,13 +75,13 @@ TEST(ReapMarks, ACopyThatFillsVouchesForNoVoteOfItsLifeBefore) {
   ASSERT_EQ(copy(world, 3).state, CopyState::kWhole);
   EXPECT_EQ(copy(world, 3).mark.round, voted);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// Nothing was synced while node 3 voted and heard of the round: the mark came to the disk, and the
-// tombstone did not. Since then the node has been told to sync.
-TEST(ReapMarks, AMarkStoredUnsyncedIsNotBelievedWhateverIsConfiguredAfterwards) {
+// Node 3 takes part in a round without syncing. The mark reaches its disk but the tombstone does
+// not, and the node restarts with syncing enabled.
+TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   World world(35, 3);
   ShardConfig unsynced;
   unsynced.durability = Durability::kMemory;
@@ -104,12 +103,12 @@ TEST(ReapMarks, AMarkStoredUnsyncedIsNotBelievedWhateverIsConfiguredAfterwards) 
   ASSERT_EQ(copy(world, 3).state, CopyState::kWhole);
   EXPECT_EQ(copy(world, 3).mark.round, copy(world, 1).mark.round);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
 // Digests of reaped keys are remembered up to a bound, however many rounds a cycle has.
-TEST(ReapMarks, WhatIsRememberedOfReapedKeysIsBounded) {
+TEST(ReapMarks, MemoryForReapedKeysIsBounded) {
   constexpr uint64_t kKeys = 9000;
   World world(32, 2);
   for (uint64_t i = 0; i < kKeys; ++i) {
@@ -128,7 +127,7 @@ TEST(ReapMarks, WhatIsRememberedOfReapedKeysIsBounded) {
   }
 }
 
-/// Node 4 owns nothing. The others reap `key`.
+/// Reaps `key` on nodes 1 to 3. Node 4 holds no replica.
 void reap_at_owners(World& world, const KeyRef& key) {
   for (NodeId id = 1; id <= 3; ++id) {
     world.peer(id).hold(key, tombstone(world), world.now);
@@ -137,9 +136,9 @@ void reap_at_owners(World& world, const KeyRef& key) {
   ASSERT_NE(copy(world, 3).mark.round, 0U);
 }
 
-// A hint for a node that has lost the partition goes to all its owners, of whom the holder is one.
-// All refuse it, as it came back with what had been reaped. So it goes.
-TEST(ReapMarks, AHintThatItsOwnHolderRefusesIsNotSentForEver) {
+// A hint for a former replica is sent to all current replicas, including the node that holds it.
+// They all reject it because it predates the reap round, so it must be dropped.
+TEST(ReapMarks, StaleHintRejectedByItsOwnNodeIsDropped) {
   World world(33, /*nodes=*/4, /*copies=*/3);
   const KeyRef key = world.key(1);
   reap_at_owners(world, key);
@@ -150,12 +149,12 @@ TEST(ReapMarks, AHintThatItsOwnHolderRefusesIsNotSentForEver) {
   world.pass_ms(5000);
   EXPECT_EQ(world.peer(3).shard().hints().pending_count(), 0U);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// The same with something that was written since: it is labelled anew, and delivered.
-TEST(ReapMarks, ANewHintThatItsOwnHolderRefusesIsDelivered) {
+// A rejected hint that was written after the round is relabelled and delivered.
+TEST(ReapMarks, NewHintRejectedByItsOwnNodeIsDelivered) {
   World world(34, /*nodes=*/4, /*copies=*/3);
   reap_at_owners(world, world.key(1));
   KeyRef hint = world.key(2);

@@ -1,5 +1,5 @@
-// Reap rounds against what else goes on at the same time: late messages, restarts, cuts, damaged
-// records, clocks that differ (docs/design/reaping.md).
+// Races between reap rounds and late messages, restarts, network partitions, corrupt records and
+// clock skew (docs/design/reaping.md).
 
 #include <gtest/gtest.h>
 
@@ -59,7 +59,8 @@ auto lose_commits_to_others = [](NodeId, NodeId, const Message& message) {
   return call != nullptr && call->part == RoundPart::kCommit;
 };
 
-// A tombstone that one owner still has hides a SET that two others acknowledged after it went.
+// A tombstone left on one replica must not hide a SET that the others acknowledged after reaping
+// it.
 TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
   World world(21, 3);
   configure(world, /*grace_ms=*/50, false);
@@ -121,17 +122,18 @@ void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
   one.shard().set_cluster(document, CopyState::kWhole, world.now);
 }
 
-// A fallback that was told an old round makes hints that the owners refuse, and drops them.
+// A fallback node that knows only an old round creates hints that the replicas reject. It must not
+// drop them.
 TEST(ReapRaces, AHintWrittenAfterARoundIsNotDroppedUndelivered) {
   World world(22, 3);
   const KeyRef key = world.key(1);
   const KeyRef fresh = world.key(2);
   hold_everywhere(world, key, tombstone(world));
-  world.drops = lose_commits_to_others;  // on their way
+  world.drops = lose_commits_to_others;  // The commits are still in flight.
   reap(world);
   ASSERT_NE(mark(world, 1).round, 0U);
   ASSERT_EQ(mark(world, 2).round, 0U);
-  // Nodes 4 and 5 join just then, and ask an owner that has not heard of the decision.
+  // Nodes 4 and 5 join now, and query a replica that has not received the commit.
   for (NodeId id = 4; id <= 5; ++id) {
     world.peers.push_back(std::make_unique<Peer>(world, id));
   }
@@ -150,10 +152,10 @@ TEST(ReapRaces, AHintWrittenAfterARoundIsNotDroppedUndelivered) {
   ASSERT_TRUE(world.peer(5).shard().copies().at(kPartition).knows_round);
   world.drops = nullptr;
   world.peer(1).shard().submit(9, set_of(world.key(3), "another"), world.now);
-  world.settle();  // the owners hear of it
+  world.settle();  // The replicas learn of the round.
   ASSERT_NE(mark(world, 2).round, 0U);
   ASSERT_NE(mark(world, 3).round, 0U);
-  // A cut: 4 and 5 see no owner. A client writes there, and is answered.
+  // A network partition separates nodes 4 and 5 from all replicas, and they acknowledge a write.
   for (NodeId id = 4; id <= 5; ++id) {
     for (NodeId owner = 1; owner <= 3; ++owner) {
       world.peer(id).shard().set_alive(owner, false, world.now);
@@ -181,8 +183,8 @@ TEST(ReapRaces, AHintWrittenAfterARoundIsNotDroppedUndelivered) {
   EXPECT_TRUE(anywhere) << "the acknowledged write is nowhere";
 }
 
-// A vote of a call that the driver's earlier life made passes for one to this life's.
-TEST(ReapRaces, ALateVoteOfAnEarlierLifeDoesNotCount) {
+// A vote that the round's driver requested before it restarted must not count in a new round.
+TEST(ReapRaces, VoteFromBeforeARestartIsIgnored) {
   World world(23, 3);
   const KeyRef first = world.key(1);
   const KeyRef second = world.key(2);
@@ -193,14 +195,14 @@ TEST(ReapRaces, ALateVoteOfAnEarlierLifeDoesNotCount) {
     const auto* reply = std::get_if<RoundReply>(&message);
     if (reply != nullptr && from == 3 && to == 1 && !reply->agreed.empty() && late.empty()) {
       late.emplace_back(*reply, std::string(reply->agreed));
-      return true;  // slow
+      return true;  // The vote is delivered later.
     }
     return false;
   };
   reap(world);
   ASSERT_EQ(late.size(), 1U);
-  // The driver starts again. Meanwhile the two keys lived, and were deleted again; node 3 has
-  // missed that of the second.
+  // The driver restarts. Meanwhile both keys were written and deleted again, and node 3 missed the
+  // second key's deletion.
   State born = tombstone(world);
   NewVersion version;
   version.dot = {stamp_at_ms(kLongAgoMs + 10), 6};
@@ -235,12 +237,12 @@ TEST(ReapRaces, ALateVoteOfAnEarlierLifeDoesNotCount) {
   EXPECT_TRUE(is_played);
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), second).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), second).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// A round far ahead of any clock, in one message to each owner.
-TEST(ReapRaces, ARoundFarAheadEmptiesNoCopy) {
+// Each replica receives a message with a round far in the future.
+TEST(ReapRaces, FarFutureRoundErasesNoReplica) {
   World world(24, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, old_value(world));
@@ -262,8 +264,8 @@ TEST(ReapRaces, ARoundFarAheadEmptiesNoCopy) {
   }
 }
 
-/// Nodes 2 and 3 come back with directories from before a round, see nobody else, and acknowledge a
-/// write to `fresh`; then all are in reach again.
+/// Restores nodes 2 and 3 from backups that predate a round. They acknowledge a write to `fresh`
+/// while node 1 is unreachable, and then the network heals.
 void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_bytes_max) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -280,7 +282,7 @@ void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_b
     config.hint_bytes_max = hint_bytes_max;
     one->shard().set_config(config);
   }
-  world.now.cluster_ms += 1000;  // the round was a moment ago
+  world.now.cluster_ms += 1000;  // The write must be later than the round.
   world.peer(2).shard().submit(1, set_of(fresh, "acknowledged"), world.now);
   world.settle();
   ASSERT_EQ(world.peer(2).outcomes.at(1).code, OutcomeCode::kOk);
@@ -292,23 +294,23 @@ void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_b
   world.settle();
 }
 
-// They are emptied, but not of that.
-TEST(ReapRaces, WhatCopiesThatWerePutBackAcknowledgeIsKept) {
+// The restored replicas are erased, but the new write survives.
+TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
   write_at_copies_put_back(world, fresh, /*hint_bytes_max=*/0);
-  world.pass_ms(5000);  // they fill, and build their trees anew
+  world.pass_ms(5000);  // The replicas bootstrap and rebuild their trees.
   exchange(world);
   world.pass_ms(5000);
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(held(world.peer(id), fresh).siblings.empty()) << "lost at node " << id;
-    EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// Nor does the hint go that node 2 made for node 1, though node 1 refuses it as it is.
-TEST(ReapRaces, AHintOfACopyThatWasPutBackIsDeliveredIfItIsNewer) {
+// Node 2's hint for node 1 must not be dropped, although node 1 rejects it at first.
+TEST(ReapRaces, NewHintOfARestoredReplicaIsDelivered) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
   write_at_copies_put_back(world, fresh, ShardConfig{}.hint_bytes_max);
@@ -318,8 +320,8 @@ TEST(ReapRaces, AHintOfACopyThatWasPutBackIsDeliveredIfItIsNewer) {
   EXPECT_EQ(world.peer(2).shard().hints().counts().delivered, 1U);
 }
 
-// The tombstone's record is found damaged between this owner's vote and the commit.
-TEST(ReapRaces, ACopyThatPutsATombstoneAsideAfterItsVoteVouchesForNothing) {
+// The tombstone's record is found corrupt between the replica's vote and the commit.
+TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   World world(26, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -331,11 +333,11 @@ TEST(ReapRaces, ACopyThatPutsATombstoneAsideAfterItsVoteVouchesForNothing) {
   world.drops = nullptr;
   ASSERT_NE(mark(world, 3).clean, 0U);
   ASSERT_EQ(mark(world, 3).round, 0U);
-  world.peer(3).engine().erase(stored_name(key));  // put aside
+  world.peer(3).engine().erase(stored_name(key));  // Simulates the quarantine.
   world.peer(3).shard().found_corrupt(key);
   std::string record;
   encode_record(key, old_value(world), &record);
-  Replicate late;  // sent by one that had not voted yet
+  Replicate late;  // Its sender had not voted yet.
   late.id = 77;
   late.epoch = world.peer(3).shard().cluster().epoch_of(kPartition);
   late.key = key;
@@ -345,12 +347,12 @@ TEST(ReapRaces, ACopyThatPutsATombstoneAsideAfterItsVoteVouchesForNothing) {
   exchange(world);
   ASSERT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kWhole);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// Who owns no copy of the partition drives none of its rounds.
-TEST(ReapRaces, AStrangersCommitReapsNothing) {
+// Only a replica of a partition may drive its reap rounds.
+TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   World world(30, /*nodes=*/4, /*copies=*/3);
   const KeyRef key = world.key(1);
   const State deleted = tombstone(world);
@@ -375,7 +377,7 @@ TEST(ReapRaces, AStrangersCommitReapsNothing) {
 }
 
 // tombstone-grace-ms is lowered.
-TEST(ReapRaces, AShorterGraceHoldsAtOnce) {
+TEST(ReapRaces, ShorterGracePeriodAppliesImmediately) {
   World world(27, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world, world.now.cluster_ms - 10'000));
@@ -388,8 +390,8 @@ TEST(ReapRaces, AShorterGraceHoldsAtOnce) {
   EXPECT_EQ(world.peer(1).shard().metrics().reap_waiting, 0U);
 }
 
-// A page is asked for before the commit, and read after it.
-TEST(ReapRaces, APageReadBehindACommitDoesNotMakeACopyClean) {
+// A bootstrap page is requested before the commit and read after it.
+TEST(ReapRaces, BootstrapPageReadAcrossACommitFails) {
   World world(28, 3);
   configure(world, 1000, false, /*write=*/3);
   const KeyRef key = world.key(1);
@@ -434,7 +436,7 @@ TEST(ReapRaces, APageReadBehindACommitDoesNotMakeACopyClean) {
       pages.push_back(page->status);
     }
   };
-  // durability none: the engine refuses the tombstone behind node 3's back, after its vote.
+  // With `durability none`, node 3's engine fails to store the tombstone after the node has voted.
   const State shown = old_value(world);
   encode_record(key, shown, &world.peer(3).engine()[stored_name(key)]);
   world.peer(3).shard().lost(key, true, tombstone(world), &shown, world.now);
@@ -446,12 +448,12 @@ TEST(ReapRaces, APageReadBehindACommitDoesNotMakeACopyClean) {
   world.settle();
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "back at node " << id;
+    EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
 }
 
-// An owner that missed the commit gives the tombstone back to the others.
-TEST(ReapRaces, AnOwnerThatMissedTheCommitIsToldAgain) {
+// A replica that missed the commit would otherwise send the tombstone back to the others.
+TEST(ReapRaces, LostCommitIsResent) {
   World world(29, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));

@@ -1,4 +1,4 @@
-// What may bring deleted data back once its tombstone is gone, played here against reap rounds
+// Checks that deleted data does not reappear after its tombstone is reaped
 // (docs/design/reaping.md).
 
 #include <gtest/gtest.h>
@@ -42,7 +42,7 @@ State old_value(World& world) {
   return world.state(kDeadActor, kLongAgoMs, "deleted long ago");
 }
 
-/// The tombstone that took it away.
+/// Returns the tombstone that deletes old_value().
 State tombstone(World& world) {
   State state = old_value(world);
   ClientContext all;
@@ -52,7 +52,7 @@ State tombstone(World& world) {
   return state;
 }
 
-/// A value beside many entries of actors that nobody writes with any more, kDeadActor's among them.
+/// Returns a value whose context has many retired actors, including kDeadActor.
 State crowded(World& world) {
   State state = tombstone(world);
   for (ActorId actor = 20; actor < 40; ++actor) {
@@ -70,7 +70,7 @@ bool has(Peer& peer, const KeyRef& key) {
   return place != peer.engine().end() && !place->second.empty();
 }
 
-/// A frame with `state`, as a copy at `rounds` sent it.
+/// Delivers `state` as if a replica at `rounds` had sent it.
 void deliver(World& world, NodeId to, const KeyRef& key, const State& state, Rounds rounds) {
   std::string record;
   encode_record(key, state, &record);
@@ -84,7 +84,7 @@ void deliver(World& world, NodeId to, const KeyRef& key, const State& state, Rou
   world.settle();
 }
 
-/// What the other nodes think of it.
+/// Marks a node as up or down at the other nodes.
 void set_seen(World& world, NodeId node, bool alive) {
   for (NodeId id = 1; id <= 3; ++id) {
     if (id != node) {
@@ -98,7 +98,7 @@ void submit(World& world, NodeId at, OpKind kind, const KeyRef& key) {
   operation.kind = kind;
   operation.key = key;
   operation.value = Value::borrowed("value");
-  operation.modification = Modification::kDelete;  // of kModify
+  operation.modification = Modification::kDelete;  // Used only by kModify.
   world.peer(at).shard().submit(1, operation, world.now);
   world.settle();
 }
@@ -107,8 +107,8 @@ const ShardMetrics& metrics(World& world, NodeId id) {
   return world.peer(id).shard().metrics();
 }
 
-// An old frame, duplicate or read repair that comes after the tombstone went is refused.
-TEST(ReapScenarios, ALateFrameBringsNothingBack) {
+// A delayed frame, duplicate or read repair is rejected once the tombstone has been reaped.
+TEST(ReapScenarios, LateFrameDoesNotRestoreADeletedKey) {
   World world(1, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -124,14 +124,14 @@ TEST(ReapScenarios, ALateFrameBringsNothingBack) {
   EXPECT_FALSE(has(world.peer(1), key));
 }
 
-// Copies that have reaped and copies that have not don't pass the tombstone to and fro.
-TEST(ReapScenarios, ATombstoneDoesNotBounce) {
+// A replica that has reaped a tombstone does not take it back from one that has not.
+TEST(ReapScenarios, ReapedTombstoneIsNotStoredAgain) {
   World world(2, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);
   const Rounds rounds = {0, world.peer(1).shard().copies().at(kPartition).mark.round};
-  deliver(world, 1, key, tombstone(world), rounds);  // of one that voted, and has not reaped yet
+  deliver(world, 1, key, tombstone(world), rounds);  // The sender has voted but not yet reaped.
   EXPECT_FALSE(has(world.peer(1), key));
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
@@ -140,17 +140,18 @@ TEST(ReapScenarios, ATombstoneDoesNotBounce) {
   }
 }
 
-// A crash between the mark and the drop leaves the tombstone at one copy: it goes with a later
-// round.
-TEST(ReapScenarios, ATombstoneKeptOverACrashGoesLater) {
+// A crash between storing the mark and dropping the tombstone leaves it on one replica. A later
+// round reaps it.
+TEST(ReapScenarios, TombstoneThatSurvivesACrashIsReapedLater) {
   World world(11, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);
   world.peer(3).hold(key, tombstone(world), world.now);
-  reap(world);  // the others have forgotten by then what they agreed on
+  reap(world);  // The other replicas forget which keys they reaped.
   exchange(world);
-  pass(world, ShardConfig{}.tombstone_grace_ms);  // a copy without dead rests for so long
+  // A replica without tombstones is not scanned again for this long.
+  pass(world, ShardConfig{}.tombstone_grace_ms);
   reap(world);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
@@ -160,8 +161,8 @@ TEST(ReapScenarios, ATombstoneKeptOverACrashGoesLater) {
   EXPECT_EQ(metrics(world, 3).exchange_repairs, repairs);
 }
 
-// A node comes back with an older copy of its directory, without knowing it.
-TEST(ReapScenarios, ACopyFromBeforeARoundIsEmptiedBeforeItMerges) {
+// A node is restored from an old backup without noticing it.
+TEST(ReapScenarios, ReplicaFromBeforeARoundIsErasedBeforeItMerges) {
   World world(3, /*nodes=*/3);
   const KeyRef key = world.key(1);
   const KeyRef other = world.key(2);
@@ -182,9 +183,9 @@ TEST(ReapScenarios, ACopyFromBeforeARoundIsEmptiedBeforeItMerges) {
   EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kWhole);
 }
 
-// Under `durability none` a tombstone that was acknowledged may be refused by the engine later, and
-// what it deleted shows again, at a copy that has voted meanwhile.
-TEST(ReapScenarios, ACopyThatLostATombstoneBehindItsBackVouchesForNothing) {
+// With `durability none`, the engine may fail to store an acknowledged tombstone. The deleted value
+// then reappears on a replica that has already voted.
+TEST(ReapScenarios, FailedTombstoneStoreInvalidatesTheVote) {
   World world(13, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -204,9 +205,9 @@ TEST(ReapScenarios, ACopyThatLostATombstoneBehindItsBackVouchesForNothing) {
   EXPECT_EQ(metrics(world, 3).emptied_copies, 1U);
 }
 
-// What a salvage of damaged files leaves out is gone as a whole, never older: with its mark alone a
-// copy that lost the tombstone still takes in nothing from before the round.
-TEST(ReapScenarios, ASalvageThatLostTheTombstoneKeepsToItsMark) {
+// Salvaging damaged files can lose a key, but never restores an older version. The mark alone makes
+// the replica reject data from before the round.
+TEST(ReapScenarios, SalvagedReplicaStillRejectsReapedData) {
   World world(14, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -223,10 +224,10 @@ TEST(ReapScenarios, ASalvageThatLostTheTombstoneKeepsToItsMark) {
   EXPECT_EQ(metrics(world, 3).emptied_copies, 0U);
 }
 
-// A node keeps a hint and goes down; what the hint says is deleted, and all who hold a copy agree.
-// Where the tombstone goes then, the hint brings the value back with its node
-// (https://github.com/scylladb/scylladb/issues/23712). Here rounds wait for the node.
-TEST(ReapScenarios, AHintOfANodeThatWasAwayBringsNothingBack) {
+// A node that holds a hint goes down, and the key is deleted. If the tombstone were reaped, the
+// hint would restore the value (https://github.com/scylladb/scylladb/issues/23712). Reap rounds
+// therefore wait for the node.
+TEST(ReapScenarios, HintOfAReturningNodeDoesNotRestoreADeletedKey) {
   World world(4, /*nodes=*/3);
   const KeyRef key = world.key(1);
   set_seen(world, 3, false);
@@ -256,8 +257,8 @@ TEST(ReapScenarios, AHintOfANodeThatWasAwayBringsNothingBack) {
   }
 }
 
-// Also with all members in reach: what a hint says may be from before the tombstone.
-TEST(ReapScenarios, AHintHoldsTheRoundUpUntilItIsDelivered) {
+// A hint may predate the tombstone, so it delays the round even if all members are reachable.
+TEST(ReapScenarios, PendingHintDelaysTheRound) {
   World world(17, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -279,8 +280,8 @@ TEST(ReapScenarios, AHintHoldsTheRoundUpUntilItIsDelivered) {
   EXPECT_FALSE(has(world.peer(1), key));
 }
 
-// A key is deleted while a node is down; with the node, which has not heard of it, the key comes
-// back (https://github.com/Snapchat/KeyDB/issues/83, https://github.com/Snapchat/KeyDB/issues/390).
+// In KeyDB, a key that was deleted while a node was down reappeared when the node returned
+// (https://github.com/Snapchat/KeyDB/issues/83, https://github.com/Snapchat/KeyDB/issues/390).
 TEST(ReapScenarios, ANodeThatWasDownWhileAKeyWasDeletedDoesNotBringItBack) {
   World world(15, /*nodes=*/3);
   const KeyRef key = world.key(1);
@@ -305,10 +306,10 @@ TEST(ReapScenarios, ANodeThatWasDownWhileAKeyWasDeletedDoesNotBringItBack) {
   }
 }
 
-// Where an engine drops what has expired behind the trees, entries of keys that are gone pile up in
-// them, and copies whose clocks differ repair each other's expired keys
-// (https://github.com/basho/riak/issues/981). Here a key leaves its copy and its tree in one step.
-TEST(ReapScenarios, ExpiredKeysLeaveTheTreesWithTheCopies) {
+// If an engine drops expired keys without updating the Merkle trees, stale entries accumulate and
+// replicas keep repairing expired keys (https://github.com/basho/riak/issues/981). Kindred removes
+// a key from the store and the tree in one step.
+TEST(ReapScenarios, ReapingRemovesExpiredKeysFromTheTrees) {
   World world(16, /*nodes=*/3);
   State session = old_value(world);
   session.siblings[0].expire_at_ms = world.now.cluster_ms + 1000;
@@ -329,8 +330,8 @@ TEST(ReapScenarios, ExpiredKeysLeaveTheTreesWithTheCopies) {
   }
 }
 
-// Who vouched for having no hints takes none in that was sent before the owners voted.
-TEST(ReapScenarios, AHintFromBeforeTheRoundIsNotTakenIn) {
+// A node that has reported having no hints rejects hints that were sent before the vote.
+TEST(ReapScenarios, HintFromBeforeTheRoundIsRejected) {
   World world(5, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -341,7 +342,7 @@ TEST(ReapScenarios, AHintFromBeforeTheRoundIsNotTakenIn) {
   EXPECT_EQ(world.peer(3).shard().hints().pending_count(), 0U);
 }
 
-TEST(ReapScenarios, AMemberOutOfReachHoldsRoundsUpVisibly) {
+TEST(ReapScenarios, UnreachableMemberDelaysRoundsAndIsReported) {
   World world(6, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -352,8 +353,8 @@ TEST(ReapScenarios, AMemberOutOfReachHoldsRoundsUpVisibly) {
   EXPECT_EQ(metrics(world, kDriver).reap_held_up_by, 3U);
 }
 
-// One copy has a write that the others have not met: it is no tombstone any more, and stays.
-TEST(ReapScenarios, ACopyThatIsNotAsAgreedKeepsItsKey) {
+// One replica has a newer write that the others lack, so the key is not reaped.
+TEST(ReapScenarios, KeyWithANewerWriteIsNotReaped) {
   World world(7, /*nodes=*/3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -366,7 +367,7 @@ TEST(ReapScenarios, ACopyThatIsNotAsAgreedKeepsItsKey) {
   apply_put(written, ClientContext{}, version.dot, &version);
   deliver(world, 3, key, written, Rounds{});
   reap(world);
-  EXPECT_FALSE(has(world.peer(1), gone)) << "what they agree on goes";
+  EXPECT_FALSE(has(world.peer(1), gone)) << "the tombstone that all replicas hold is reaped";
   EXPECT_TRUE(has(world.peer(1), key));
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
@@ -374,9 +375,9 @@ TEST(ReapScenarios, ACopyThatIsNotAsAgreedKeepsItsKey) {
   }
 }
 
-// One copy missed the delete. It would bring the value back if the others let the tombstone go, as
-// they do where a tombstone's age alone decides (https://github.com/scylladb/scylladb/issues/3560).
-TEST(ReapScenarios, ACopyThatMissedTheDeleteHoldsTheRoundUp) {
+// A replica that missed the deletion would restore the value if the others reaped the tombstone by
+// age alone (https://github.com/scylladb/scylladb/issues/3560).
+TEST(ReapScenarios, ReplicaThatMissedTheDeleteDelaysTheRound) {
   World world(12, /*nodes=*/3);
   const KeyRef key = world.key(1);
   world.peer(1).hold(key, tombstone(world), world.now);
@@ -394,7 +395,7 @@ TEST(ReapScenarios, ACopyThatMissedTheDeleteHoldsTheRoundUp) {
   }
 }
 
-TEST(ReapScenarios, ExpiredKeysLeaveAndKeysThatLiveOnStay) {
+TEST(ReapScenarios, ReapsExpiredKeysButNotLiveOnes) {
   World world(8, /*nodes=*/3);
   State expired = old_value(world);
   expired.siblings[0].expire_at_ms = kLongAgoMs + 1000;
@@ -410,9 +411,8 @@ TEST(ReapScenarios, ExpiredKeysLeaveAndKeysThatLiveOnStay) {
   }
 }
 
-// Values that nobody can read any more take room: they don't wait as long as tombstones do. A copy
-// is looked through again a minute later at the earliest, so keys that expire all the time cost one
-// walk a minute.
+// Expired values take up space, so they are reaped sooner than tombstones. A replica is scanned at
+// most once a minute, even if keys expire constantly.
 TEST(ReapScenarios, ExpiredKeysDoNotWaitForTheGraceOfTombstones) {
   World world(18, /*nodes=*/3);
   const auto expiring = [&](uint64_t in_ms) {
@@ -434,7 +434,7 @@ TEST(ReapScenarios, ExpiredKeysDoNotWaitForTheGraceOfTombstones) {
   EXPECT_TRUE(has(world.peer(1), world.key(2)));
   pass(world, 59'000);
   reap(world);
-  EXPECT_EQ(metrics(world, kDriver).reap_rounds, 1U) << "the copy rests";
+  EXPECT_EQ(metrics(world, kDriver).reap_rounds, 1U) << "the next scan is not due yet";
   pass(world, 2'000);
   reap(world);
   EXPECT_FALSE(has(world.peer(1), world.key(3)));
@@ -444,9 +444,9 @@ TEST(ReapScenarios, ExpiredKeysDoNotWaitForTheGraceOfTombstones) {
   EXPECT_FALSE(has(world.peer(1), world.key(2)));
 }
 
-// A copy a start, an entry each: what nobody writes with any more goes, at all copies alike, and
-// what its writers deleted stays deleted.
-TEST(ReapScenarios, ActorsOfThePastLeaveTheContext) {
+// Each restart can add an actor to a context. Retired actors are pruned on all replicas, and the
+// versions that their entries covered stay deleted.
+TEST(ReapScenarios, RetiredActorsArePrunedFromTheContext) {
   World world(9, /*nodes=*/3);
   const KeyRef key = world.key(1);
   const State state = crowded(world);
@@ -455,15 +455,16 @@ TEST(ReapScenarios, ActorsOfThePastLeaveTheContext) {
   for (NodeId id = 1; id <= 3; ++id) {
     const State left = held(world.peer(id), key);
     EXPECT_EQ(left.siblings, state.siblings);
-    EXPECT_EQ(left.context.vector().size(), 1U) << "of the sibling's actor";
+    EXPECT_EQ(left.context.vector().size(), 1U) << "only the sibling's actor remains";
     EXPECT_EQ(metrics(world, id).pruned_keys, 1U);
     deliver(world, id, key, old_value(world), Rounds{});
     EXPECT_EQ(held(world.peer(id), key), left) << "the entry that covered it is gone";
   }
 }
 
-// One copy missed what the entry of such an actor covers: without the entry that would come back.
-TEST(ReapScenarios, ACopyThatMissedTheDeleteKeepsTheEntryThatCoversIt) {
+// One replica still has a version that a retired actor's entry covers. Pruning the entry would
+// restore that version.
+TEST(ReapScenarios, ReplicaThatMissedTheDeletePreventsPruning) {
   World world(19, /*nodes=*/3);
   const KeyRef key = world.key(1);
   const State state = crowded(world);
@@ -479,7 +480,7 @@ TEST(ReapScenarios, ACopyThatMissedTheDeleteKeepsTheEntryThatCoversIt) {
   }
 }
 
-// A write that comes between an owner's vote and the word that all have agreed.
+// A write arrives between a replica's vote and the commit.
 TEST(ReapScenarios, AWriteAfterTheVoteIsKept) {
   World world(20, /*nodes=*/3);
   const KeyRef key = world.key(1);
@@ -507,8 +508,8 @@ TEST(ReapScenarios, AWriteAfterTheVoteIsKept) {
   }
 }
 
-// Many keys go in many rounds, of a bounded size each.
-TEST(ReapScenarios, ManyKeysGoInBatches) {
+// Each round reaps a limited number of keys.
+TEST(ReapScenarios, ManyKeysAreReapedInBatches) {
   World world(10, /*nodes=*/3);
   world.pending_loads_of_100 = 90;
   for (uint64_t i = 0; i < 1'500; ++i) {
@@ -520,7 +521,7 @@ TEST(ReapScenarios, ManyKeysGoInBatches) {
     EXPECT_EQ(metrics(world, id).reaped_keys, 1'500U);
     EXPECT_EQ(world.peer(id).tree().keys(), 0U);
   }
-  EXPECT_LE(world.loads_under_way_max, 32U * 3) << "of one round at three nodes";
+  EXPECT_LE(world.loads_under_way_max, 32U * 3) << "the limit for one round on three nodes";
 }
 
 }  // namespace

@@ -6,7 +6,7 @@
 
 #include "tests/unit/node/exchange_world.h"
 
-/// What scenarios of reap rounds share: keys that were deleted long ago, and cycles of all nodes.
+/// Helpers for the reaping scenarios.
 namespace kindred::reaping_test {
 
 using exchange_test::Peer;

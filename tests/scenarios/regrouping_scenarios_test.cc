@@ -1,4 +1,5 @@
-// Counters whose keys are put together and taken apart again, by seeds (docs/design/together.md).
+// Randomised tests that increment counters while colocation changes migrate their keys
+// (docs/design/together.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -23,14 +24,14 @@ namespace {
 constexpr NodeId kRoutedNodes = 4;
 constexpr uint64_t kRoutedKeys = 24;
 
-/// What the clients of one counter were told.
+/// The replies that the clients of one counter received.
 struct CounterHistory {
   std::set<int64_t> answers;
   int64_t unknown = 0;
 };
 
-/// Shards with a router and a regrouper each. Documents reach each node in its own time, messages
-/// in any order.
+/// A cluster whose nodes route and migrate keys. Configurations reach each node after a random
+/// delay, and messages arrive in any order.
 class RoutedCluster {
  public:
   explicit RoutedCluster(uint64_t seed) : world(seed, kRoutedNodes, 3) {
@@ -59,7 +60,7 @@ class RoutedCluster {
         {{.pattern = "q:*", .together = together}},
         [answer](std::string_view error) { *answer = error; }, now_ms());
   }
-  /// Cut off, and taken for down; 0: nobody is.
+  /// Isolates a node and marks it as down. An id of 0 reconnects all nodes.
   void set_away(NodeId id) {
     away_ = id;
     for (NodeId one = 1; one <= kRoutedNodes; ++one) {
@@ -185,7 +186,7 @@ void increment_all(RoutedCluster& cluster) {
   }
 }
 
-/// Half of the counters are in use meanwhile. Whether the keys have moved.
+/// Runs one key migration while half of the counters are in use. Returns true if it succeeded.
 bool regroup(RoutedCluster& cluster, std::optional<uint8_t> together, bool has_faults) {
   auto& random = cluster.world.random;
   const uint64_t begins = 20;
@@ -219,7 +220,7 @@ void let_a_copy_miss_writes(RoutedCluster& cluster) {
   cluster.world.drops = nullptr;
 }
 
-/// How many regroupings came about.
+/// Runs three key migrations and returns how many succeeded.
 int live_through_regroupings(uint64_t seed, bool has_faults) {
   SCOPED_TRACE("seed " + std::to_string(seed));
   RoutedCluster cluster(seed);
@@ -247,23 +248,23 @@ int live_through_regroupings(uint64_t seed, bool has_faults) {
         return stored.first.front() == static_cast<char>(StoredKind::kRecord) &&
                !stored.second.empty();
       });
-  EXPECT_EQ(records, kRoutedKeys) << "nothing is left at old places";
+  EXPECT_EQ(records, kRoutedKeys) << "no record remains at an old location";
   return done;
 }
 
-/// KINDRED_SEEDS asks for more.
+/// Returns the number of seeds to run, which KINDRED_SEEDS overrides.
 uint64_t regrouping_seeds() {
   const char* wanted = std::getenv("KINDRED_SEEDS");
   return wanted != nullptr ? std::stoull(wanted) : 80;
 }
 
-TEST(Regrouping, NothingFailsWhereNothingIsBroken) {
+TEST(MigratingCounters, NoRequestFailsWithoutFaults) {
   for (uint64_t seed = 1; seed <= regrouping_seeds() && !HasFailure(); ++seed) {
     EXPECT_EQ(live_through_regroupings(seed, false), 3);
   }
 }
 
-TEST(Regrouping, NoNumberIsAnsweredTwiceOrLostWhicheverNodeIsCutOff) {
+TEST(MigratingCounters, CountersStayExactWhileANodeIsIsolated) {
   uint64_t done = 0;
   for (uint64_t seed = 1; seed <= regrouping_seeds() && !HasFailure(); ++seed) {
     done += live_through_regroupings(seed, true);

@@ -1,4 +1,4 @@
-// Published failures of repair in stores of this kind, played here. Each names its source.
+// Replays published repair failures of similar stores. Each test cites its source.
 
 #include <gtest/gtest.h>
 
@@ -42,7 +42,7 @@ void run_cycle(World& world) {
 // A hinted handoff that fails is tried again, without a restart of the node that keeps the hints.
 // In Riak a fallback could shut down after a failed handoff, and kept the data until it was started
 // again (https://github.com/basho/riak_kv/issues/847).
-TEST(RepairScenarios, AHandoffThatFailsIsTriedAgainUntilItIsThrough) {
+TEST(RepairScenarios, FailedHintedHandoffIsRetried) {
   World world(1, /*nodes=*/3);
   Peer& keeper = world.peer(1);
   Peer& target = world.peer(3);
@@ -60,7 +60,8 @@ TEST(RepairScenarios, AHandoffThatFailsIsTriedAgainUntilItIsThrough) {
   const auto come_back = [&] {
     keeper.shard().set_alive(3, true, world.now);
     world.settle();
-    keeper.shard().set_alive(3, false, world.now);  // and lost again half way
+    // The target goes down again during the handoff.
+    keeper.shard().set_alive(3, false, world.now);
     world.settle();
   };
   for (int attempt = 0; attempt < 20; ++attempt) {
@@ -81,10 +82,9 @@ TEST(RepairScenarios, AHandoffThatFailsIsTriedAgainUntilItIsThrough) {
   EXPECT_EQ(target.engine()[stored], world.peer(2).engine()[stored]);
 }
 
-// A tree that does not tell what its copy holds is found out and built anew, at whichever of the
-// two nodes it is: keys that don't differ aren't compared for ever. In Riak they were
-// (https://github.com/basho/riak_kv/pull/473).
-TEST(RepairScenarios, ATreeThatIsWrongIsBuiltAnewNotRepairedForEver) {
+// A Merkle tree that does not match its replica is detected and rebuilt on either node. Riak kept
+// comparing equal keys forever (https://github.com/basho/riak_kv/pull/473).
+TEST(RepairScenarios, WrongTreeIsRebuiltInsteadOfComparedForever) {
   for (const NodeId wrong : {NodeId{1}, NodeId{2}}) {
     World world(2);
     for (uint64_t i = 0; i < 200; ++i) {
@@ -111,10 +111,10 @@ TEST(RepairScenarios, ATreeThatIsWrongIsBuiltAnewNotRepairedForEver) {
   }
 }
 
-// Equal states have equal digests, by whatever way each copy came to its own. In Riak two equal
-// objects could hash to different values, as their metadata had no canonical order, and were
-// repaired for ever (https://github.com/basho/riak_kv/issues/1189).
-TEST(RepairScenarios, StatesThatBecameEqualOnDifferentWaysDontDiffer) {
+// Equal states have equal digests, whatever the order of the merges. In Riak, equal objects could
+// hash differently because their metadata had no canonical order, and they were repaired forever
+// (https://github.com/basho/riak_kv/issues/1189).
+TEST(RepairScenarios, DigestDoesNotDependOnMergeOrder) {
   World world(3);
   const State first = put(State{}, {stamp_at_ms(1'600'000'000'001), 11}, "one");
   const State second = put(State{}, {stamp_at_ms(1'600'000'000'002), 12}, "two");

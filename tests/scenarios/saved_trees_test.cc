@@ -1,5 +1,5 @@
-// Trees and counts that a clean stop saves, and a start takes over in place of reading all records
-// (docs/design/anti-entropy.md).
+// A clean shutdown saves the Merkle trees and key counts, so that the next start need not read all
+// records (docs/design/anti-entropy.md).
 
 #include <gtest/gtest.h>
 
@@ -25,7 +25,7 @@ constexpr uint64_t kSaveId = 77;
 constexpr NodeId kStopped = 2;
 constexpr uint64_t kKeys = 1000;
 
-using Saves = std::map<uint16_t, std::string>;  // bytes of what was saved, by partition
+using Saves = std::map<uint16_t, std::string>;  // The saved tree and counts of each partition.
 
 Saves save(Peer& peer) {
   Saves saves;
@@ -44,7 +44,7 @@ bool restore(Peer& peer, uint16_t partition, const Saves& saves) {
          peer.shard().restore_copy(partition, std::move(copy));
 }
 
-/// A new process over the same engine; what is not among the saves is counted.
+/// Restarts the node on the same engine. Partitions that are not in `saves` are scanned.
 Peer& start(World& world, const Saves& saves) {
   world.ended_peers.push_back(std::move(world.peers[kStopped - 1]));
   world.peers[kStopped - 1] = std::make_unique<Peer>(world, kStopped);
@@ -67,7 +67,7 @@ Peer& start(World& world, const Saves& saves) {
   return peer;
 }
 
-/// What a node finds that reads all of kStopped's records.
+/// Returns a reference node that has scanned all records of kStopped.
 std::unique_ptr<Peer> counted(World& world) {
   auto peer = std::make_unique<Peer>(world, kStopped);
   world.install_document(*peer);
@@ -103,14 +103,14 @@ void expect_as_counted(World& world) {
 void write(World& world, NodeId at, const KeyRef& key, OpKind kind, uint64_t ttl_ms = 0) {
   Operation operation;
   operation.kind = kind;
-  operation.modification = Modification::kDelete;  // of those, the one that is used here
+  operation.modification = Modification::kDelete;  // Used only by kModify.
   operation.key = key;
   operation.value = Value::borrowed("value");
   operation.expire_at_ms = ttl_ms == 0 ? 0 : world.now.cluster_ms + ttl_ms;
   world.peer(at).shard().submit(++world.tokens, operation, world.now);
 }
 
-/// Values, tombstones, siblings, keys that have expired and keys that will.
+/// Writes values, tombstones, siblings, expired keys and keys with a TTL.
 void write_all_kinds(World& world) {
   for (uint64_t i = 0; i < kKeys; ++i) {
     write(world, 1, world.key(i), OpKind::kSet, i % 5 == 0 ? 100 + i : 0);
@@ -123,13 +123,13 @@ void write_all_kinds(World& world) {
   world.now.cluster_ms += 500;
 }
 
-TEST(SavedTrees, ACopyThatIsTakenOverIsAsIfItsRecordsHadBeenRead) {
+TEST(SavedTrees, RestoredTreeMatchesAFullScan) {
   World world(41);
   write_all_kinds(world);
   world.peer(kStopped).shard().seal();
   const Saves saves = save(world.peer(kStopped));
   ASSERT_EQ(saves.size(), kPartitions);
-  world.now.cluster_ms += 200;  // more has expired when it starts
+  world.now.cluster_ms += 200;  // More keys expire while the node is down.
   Peer& back = start(world, saves);
   EXPECT_EQ(back.shard().metrics().restored_copies, kPartitions);
   expect_as_counted(world);
@@ -139,9 +139,8 @@ TEST(SavedTrees, ACopyThatIsTakenOverIsAsIfItsRecordsHadBeenRead) {
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
 }
 
-// A message that comes while the process ends: what it brought would be in the engine and not in
-// the tree.
-TEST(SavedTrees, NothingIsStoredOnceTheyAreSaved) {
+// A write that was stored during shutdown would be in the engine but not in the saved tree.
+TEST(SavedTrees, NoWriteIsStoredAfterSaving) {
   World world(42);
   write_all_kinds(world);
   world.peer(kStopped).shard().seal();
@@ -152,7 +151,7 @@ TEST(SavedTrees, NothingIsStoredOnceTheyAreSaved) {
   expect_as_counted(world);
 }
 
-TEST(SavedTrees, TheyAreComparedWithTheRecordsOnceWhileWritesGoOn) {
+TEST(SavedTrees, RestoredTreesAreVerifiedOnceDuringWrites) {
   World world(43);
   write_all_kinds(world);
   world.peer(kStopped).shard().seal();
@@ -170,8 +169,9 @@ TEST(SavedTrees, TheyAreComparedWithTheRecordsOnceWhileWritesGoOn) {
   expect_as_counted(world);
 }
 
-// Taken over from another time than the records, as no mark should allow: it is found and mended.
-TEST(SavedTrees, AWrongOneIsBuiltAnewAndItsKeysCountedAnew) {
+// A saved tree that is older than the records should never be loaded. If it is, it is detected and
+// rebuilt.
+TEST(SavedTrees, StaleTreeAndCountsAreRebuilt) {
   World world(44);
   write_all_kinds(world);
   const Saves early = save(world.peer(kStopped));
@@ -189,23 +189,23 @@ TEST(SavedTrees, AWrongOneIsBuiltAnewAndItsKeysCountedAnew) {
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
 }
 
-// A tree in doubt does not wait until the slow comparison of others is over.
-TEST(SavedTrees, AComparisonMakesWayForTreesInDoubt) {
+// Rebuilding a suspect tree takes priority over the slow verification of restored trees.
+TEST(SavedTrees, VerificationYieldsToRebuilds) {
   World world(45);
   write_all_kinds(world);
   world.peer(kStopped).shard().seal();
   Peer& back = start(world, save(world.peer(kStopped)));
   world.pass_ms(10);
-  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked()) << "it is under way";
+  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked()) << "verification is still running";
   back.shard().set_storage(StorageTrouble::kFailing);
   back.shard().set_storage(StorageTrouble::kNone);
   world.settle();
-  EXPECT_LE(back.shard().metrics().checked_copies, 1U) << "an empty one came before";
+  EXPECT_LE(back.shard().metrics().checked_copies, 1U) << "only an empty partition was verified";
   expect_as_counted(world);
 }
 
-// A copy whose tree is in doubt, or being counted anew, is left to the next start's reading.
-TEST(SavedTrees, WhatIsNotKnownExactlyIsNotSaved) {
+// A tree that is suspect or being rebuilt is not saved, so the next start scans its partition.
+TEST(SavedTrees, InexactTreesAreNotSaved) {
   World world(46);
   write_all_kinds(world);
   Peer& peer = world.peer(kStopped);

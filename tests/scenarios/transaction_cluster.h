@@ -10,8 +10,8 @@ class TransactionCluster : public LeaderCluster {
  protected:
   using StepKind = TransactionStep::Kind;
   static constexpr uint16_t kRemotePartition = 2;  // led by node 4
-  static constexpr size_t kRemote = 3;             // a key of that partition
-  static constexpr size_t kNeighbour = 4;          // another one
+  static constexpr size_t kRemote = 3;  // a key of kRemotePartition
+  static constexpr size_t kNeighbour = 4;  // another key of kRemotePartition
   static constexpr size_t kThird = 5;              // a key of the partition that node 5 leads
 
   TransactionCluster() : LeaderCluster({1, 2, 3, 1, 2, 3, 4, 5, 3, 5, 4, 3}) {
@@ -29,7 +29,7 @@ class TransactionCluster : public LeaderCluster {
   Operation increment_all() {
     return procedure({increment(), increment(kThird), increment(kRemote)});
   }
-  /// The values of these keys by plain reads.
+  /// Reads the keys of increment_all() with plain reads.
   std::string read_all() {
     std::string values = read(3);
     for (const size_t key : {kRemote, kThird}) {

@@ -1,5 +1,5 @@
-// The shortest histories in which a rule of the versions, left out, loses an acknowledged write or
-// shows a wrong one (docs/design/simulator.md). Each names the rule that it guards.
+// For each versioning rule, the shortest history that would lose an acknowledged write or return a
+// wrong one without it (docs/design/simulator.md).
 
 #include <gmock/gmock.h>
 
@@ -50,14 +50,15 @@ std::vector<std::string> values(const State& state) {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-// A copy that forgot what others hold must write under a new actor: its vector would claim the
-// forgotten write.
-TEST(VersionScenarios, RollbackComesBackUnderANewActor) {
+// A replica that has lost writes must use a new actor, or its version vector would cover the lost
+// writes.
+TEST(VersionScenarios, RolledBackReplicaNeedsANewActor) {
   State forgotten;
   put(forgotten, {}, Dot{10, kAlice}, "acknowledged by others");
   State same_actor;
   put(same_actor, {}, Dot{20, kAlice}, "after the rollback");
-  EXPECT_THAT(values(merge(forgotten, same_actor)), ElementsAre("after the rollback"));  // lost
+  // The acknowledged write is lost.
+  EXPECT_THAT(values(merge(forgotten, same_actor)), ElementsAre("after the rollback"));
 
   State new_actor;
   put(new_actor, {}, Dot{20, kAliceReborn}, "after the rollback");
@@ -65,8 +66,9 @@ TEST(VersionScenarios, RollbackComesBackUnderANewActor) {
               ElementsAre("acknowledged by others", "after the rollback"));
 }
 
-// Replicas get whole states: a new version alone under the vector claims siblings that it lacks.
-TEST(VersionScenarios, WholeStatesTravelNotDeltas) {
+// Plain writes replicate the full state. A new version alone would carry a version vector that
+// covers the omitted siblings.
+TEST(VersionScenarios, ReplicationNeedsTheFullState) {
   State coordinator;
   put(coordinator, {}, Dot{10, kAlice}, "first");
   put(coordinator, {}, Dot{20, kAlice}, "second");
@@ -88,8 +90,8 @@ TEST(VersionScenarios, ContextOfAPutIsExact) {
   EXPECT_THAT(values(state), ElementsAre("another client's", "mine again"));
 }
 
-// A dot in a write's context is dropped when it turns up later, without catching up first.
-TEST(VersionScenarios, AContextsDotThatTheCoordinatorNeverMetIsDroppedLater) {
+// A version that a write's context covers is dropped even if it arrives after that write.
+TEST(VersionScenarios, CoveredVersionIsDroppedWhenItArrivesLate) {
   State first;
   const ClientContext seen = put(first, {}, Dot{10, kAlice}, "replaced");
   State elsewhere;
@@ -97,29 +99,31 @@ TEST(VersionScenarios, AContextsDotThatTheCoordinatorNeverMetIsDroppedLater) {
   EXPECT_THAT(values(merge(elsewhere, first)), ElementsAre("new"));
 }
 
-// Equal stamps: the whole dot decides, so an acknowledgement must report dots, not stamps.
-TEST(VersionScenarios, TiesOfStampsAreBrokenByTheActor) {
+// The actor breaks ties between equal timestamps, so an acknowledgement must report the full dot.
+TEST(VersionScenarios, ActorBreaksTimestampTies) {
   State held;
   set(held, Dot{10, kCarol}, "older");
   State late;
   set(late, Dot{10, kAlice}, "newer");
-  EXPECT_GT(held.highest_dot(), (Dot{10, kAlice}));  // what the replica reports: stamp again
+  // The replica reports this higher dot, so the write is repeated.
+  EXPECT_GT(held.highest_dot(), (Dot{10, kAlice}));
   const CausalContext first_try = late.context;
   const NewVersion again = version(Dot{11, kAlice}, "newer");
   apply_restamp(late, first_try, again.dot, &again);
   EXPECT_THAT(values(merge(held, late)), ElementsAre("newer"));
 }
 
-// An older DPUT with a higher stamp would be what GET shows: siblings count for the report too.
-TEST(VersionScenarios, ASetIsStampedAboveSiblingsNotOnlyAboveTheFloor) {
+// The reported dot must include the siblings, or GET would return an older DPUT with a higher
+// timestamp.
+TEST(VersionScenarios, HighestDotIncludesSiblings) {
   State held;
   put(held, {}, Dot{100, kAlice}, "older version");
   EXPECT_TRUE(held.floor.is_zero());
   EXPECT_EQ(held.highest_dot(), (Dot{100, kAlice}));
 }
 
-// A re-stamp covers what its first round covered and no more.
-TEST(VersionScenarios, ARestampDoesNotCoverWhatCameInBetween) {
+// A write that is repeated with a higher timestamp covers only what its first attempt covered.
+TEST(VersionScenarios, RepeatedWriteDoesNotCoverAConcurrentOne) {
   State state;
   set(state, Dot{10, kAlice}, "register");
   const CausalContext first_try = state.context;
@@ -131,8 +135,8 @@ TEST(VersionScenarios, ARestampDoesNotCoverWhatCameInBetween) {
   EXPECT_THAT(values(state), ElementsAre("in between", "register"));
 }
 
-// The floor is state: a register that lost stays lost when the winner was deleted by one who never
-// saw the loser.
+// The floor is stored, so a losing SET stays hidden after a client that never saw it deletes the
+// winner.
 TEST(VersionScenarios, AStaleRegisterStaysUnderTheFloor) {
   State stale;
   set(stale, Dot{8, kAlice}, "stale");

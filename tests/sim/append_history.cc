@@ -45,7 +45,7 @@ class AppendChecker {
   /// The versions of a key from one SET, or from the start, up to the next SET.
   struct Lineage {
     std::vector<uint32_t> writers = {};
-    uint32_t reader = kNoCall;       // a request that saw all of them
+    uint32_t reader = kNoCall;  // A request that read all of `writers`.
     uint32_t end = 0;                // a vertex that follows all its reads and writes
     uint32_t replaced_by = kNoCall;  // the later SET that was acknowledged first
   };
@@ -204,7 +204,8 @@ class AppendChecker {
 
   /// A chain of vertices stands for the passing time, which keeps the number of edges linear.
   void order_by_time() {
-    std::multimap<std::pair<uint64_t, bool>, uint32_t> events;  // true for an end
+    // The flag is true for the end of a request and false for its start.
+    std::multimap<std::pair<uint64_t, bool>, uint32_t> events;
     for (uint32_t id = 0; id < count(); ++id) {
       if (!is_ordered(id) || !is_applied(id)) {
         continue;
@@ -230,9 +231,11 @@ class AppendChecker {
 
   std::vector<AppendCall> calls_;
   DependencyGraph graph_;
-  std::vector<uint64_t> observed_us_;               // by id: when it was first acknowledged or read
-  std::map<uint32_t, std::vector<uint32_t>> sets_;  // by key
-  std::map<std::pair<uint32_t, uint32_t>, Lineage> lineages_;  // by key and SET
+  // When each request was first acknowledged or read, by request id.
+  std::vector<uint64_t> observed_us_;
+  std::map<uint32_t, std::vector<uint32_t>> sets_;  // The ids of the SETs on each key.
+  // Indexed by the key and the id of the SET that began the lineage.
+  std::map<std::pair<uint32_t, uint32_t>, Lineage> lineages_;
   std::string violation_;
 };
 

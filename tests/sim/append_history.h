@@ -12,12 +12,12 @@ namespace kindred::sim {
 struct KeyUse {
   enum class Kind : uint8_t {
     kRead,
-    kAppend,  // adds the id of its request, at most once for each key
-    kSet,     // replaces the value with that id; it is the only use of its request
+    kAppend,  // Appends the request's id, at most once for each key.
+    kSet,  // Replaces the value with the request's id. Such a request has no other use.
   };
   Kind kind = Kind::kRead;
   uint32_t key = 0;
-  std::vector<uint32_t> seen = {};  // of a read
+  std::vector<uint32_t> seen = {};  // The request ids that a read returned.
 };
 
 /// The id of a request is its index in the history.
@@ -25,18 +25,19 @@ struct AppendCall {
   enum class Result : uint8_t { kUnknown, kCommitted, kAborted };
   enum class Guarantee : uint8_t {
     kSerializable,
-    kSeesObserved,      // a plain read: it sees all that was acknowledged or read before it began
+    /// A plain read, which sees every write that was acknowledged or read before it began.
+    kSeesObserved,
     kSeesAcknowledged,  // a plain read with R below a majority
-    kUnordered,         // a leaderless request: it is not ordered, but reads no aborted write
+    kUnordered,  // A leaderless request, which is not ordered but must not read an aborted write.
   };
   static constexpr uint32_t kNoCall = UINT32_MAX;
 
   std::vector<KeyUse> uses;
   uint64_t began_us = 0;
-  uint64_t ended_us = UINT64_MAX;  // only if it committed
+  uint64_t ended_us = UINT64_MAX;  // Set only if the request committed.
   Result result = Result::kUnknown;
   Guarantee guarantee = Guarantee::kSerializable;
-  uint32_t predecessor = kNoCall;  // in a pipeline
+  uint32_t predecessor = kNoCall;  // The previous request in the same pipeline.
 };
 
 [[nodiscard]] std::string describe(uint32_t id, const AppendCall& call);

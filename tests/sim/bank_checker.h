@@ -25,7 +25,7 @@ inline constexpr uint32_t kBankKeys = 9;
 [[nodiscard]] std::vector<uint32_t> writers_of(std::string_view entries);
 [[nodiscard]] int64_t balance_of(std::string_view entries);
 
-/// Collects the history of one set of such keys, and checks it at the end of the run.
+/// Collects the history of the `bank` workload and checks it at the end of the run.
 class BankChecker {
  public:
   uint32_t next_id() const { return static_cast<uint32_t>(history_.size()); }
@@ -42,7 +42,8 @@ class BankChecker {
 
  private:
   std::vector<AppendCall> history_;
-  std::vector<std::pair<uint32_t, uint64_t>> answers_;  // ids and times, in order of time
+  /// The request id and time of each answer, in order of time.
+  std::vector<std::pair<uint32_t, uint64_t>> answers_;
   AppendCall last_read_;
   bool has_committed_after_healing_ = false;
 };

@@ -10,7 +10,7 @@ namespace kindred::sim {
 
 namespace {
 
-/// An element's stamp may lie so much below the dot that its client was told.
+/// An element's timestamp can be this much lower than the dot returned to the client.
 constexpr uint64_t kBelowDotMs = 5;
 constexpr uint64_t kHaltUsMax = 5'000'000;
 
@@ -27,7 +27,7 @@ void CartJudge::found(const State& state, uint8_t type, uint64_t now_ms) {
   }
 }
 
-/// Once a cart was emptied, its end is none of what is added later.
+/// Once a cart has been emptied, its expiry time does not apply to fields added later.
 bool CartJudge::is_cancelled(const Ended& end, const Added& add) const {
   return std::any_of(removals_.begin(), removals_.end(), [&](const Removed& removal) {
     return removal.left_none && is_after(removal.call, end.call) &&
@@ -35,8 +35,9 @@ bool CartJudge::is_cancelled(const Ended& end, const Added& add) const {
   });
 }
 
-/// Stamps run ahead of the clock after a start. An end moves up to its own, and to those of
-/// elements that were added before its time, also once it has moved (docs/design/types.md).
+/// Returns the latest time at which the expiry can take effect. Timestamps run ahead of the clock
+/// after a restart. An expiry time is raised to its own timestamp, and repeatedly to the timestamps
+/// of elements added before it (docs/design/types.md).
 uint64_t CartJudge::latest_ms(const Ended& end) const {
   uint64_t moved_ms = std::max(end.end_ms, end.stamp_ms);
   for (uint64_t before_ms = 0; std::exchange(before_ms, moved_ms) != moved_ms;) {
@@ -49,7 +50,7 @@ uint64_t CartJudge::latest_ms(const Ended& end) const {
   return moved_ms;
 }
 
-/// Something may have taken an element whose client was told that it is there.
+/// Returns true if a removal or an expiry may have removed an acknowledged field.
 bool CartJudge::may_have_gone(const std::string& field, const Added& add, uint64_t by_us) const {
   const bool was_removed =
       std::any_of(removals_.begin(), removals_.end(), [&](const Removed& removal) {
@@ -58,7 +59,7 @@ bool CartJudge::may_have_gone(const std::string& field, const Added& add, uint64
                (!is_after(add.call, removal.call) || add.at_ms <= removal.floor_ms + kBelowDotMs);
       });
   return was_removed || std::any_of(ends_.begin(), ends_.end(), [&](const Ended& end) {
-           // A node that was halted may carry out an EXPIRE whose time has passed. That is a DEL.
+           // A paused node may execute an EXPIRE after its time has passed, which acts as a DEL.
            const bool may_be_late =
                !end.call.is_known() && add.call.began_us < end.call.began_us + kHaltUsMax;
            return end.was_applied && end.end_ms != 0 && end.end_ms <= now_ms_ &&
@@ -68,7 +69,7 @@ bool CartJudge::may_have_gone(const std::string& field, const Added& add, uint64
          });
 }
 
-/// A client was told that the element is gone, or that the cart ends, and nothing came between.
+/// Returns true if an acknowledged removal or expiry must have removed the field.
 bool CartJudge::must_have_gone(const std::string& field, const Added& add, bool is_sloppy) const {
   const bool was_removed =
       std::any_of(removals_.begin(), removals_.end(), [&](const Removed& removal) {
@@ -105,28 +106,29 @@ bool CartJudge::is_right(const Seen& read) const {
 
 std::string CartJudge::check(bool is_sloppy, Oracle& oracle) {
   unsure_ms_ = kBelowDotMs + oracle.clock_error_ms_max();
-  // Only now: a node that was halted may take a request long after its client has given up.
+  // Expiry times are read only now, because a paused node may start a request long after its client
+  // has given up.
   for (Ended& end : ends_) {
     end.end_ms = oracle.write(end.call.write).expire_at_ms;
   }
   for (const Seen& read : reads_) {
     if (!is_sloppy && !is_right(read)) {
-      return "a read of a cart was wrong about " + read.field + ":\n    " + describe(read.call);
+      return "a cart read returned the wrong result for field " + read.field + ":\n    " + describe(read.call);
     }
   }
   for (const std::string& field : left_) {
     const auto add = adds_.find(field);
     if (add == adds_.end()) {
-      return "a cart has " + field + ", which nobody put there";
+      return "a cart has " + field + ", which was never added";
     }
     if (add->second.call.is_known() && must_have_gone(field, add->second, is_sloppy)) {
-      return "a cart has " + field + ", which was taken out:\n    " + describe(add->second.call);
+      return "a cart has " + field + ", which was removed:\n    " + describe(add->second.call);
     }
   }
   for (const auto& [field, add] : adds_) {
     const bool is_there = std::find(left_.begin(), left_.end(), field) != left_.end();
     if (!is_there && add.call.is_known() && !may_have_gone(field, add)) {
-      return "a cart lost " + field + ", which nobody took out:\n    " + describe(add.call);
+      return "a cart lost " + field + ", which was never removed:\n    " + describe(add.call);
     }
   }
   return {};

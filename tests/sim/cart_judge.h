@@ -13,23 +13,24 @@ namespace kindred::sim {
 
 class Oracle;
 
-/// Judges what is left of one cart: a hash to which clients add, each field once, from which they
-/// remove, and which is deleted and given an end as a whole.
+/// Checks the final contents of a shopping cart. A cart is a hash or set. Clients add unique
+/// fields, remove fields, delete the cart and set its TTL.
 class CartJudge {
  public:
-  /// What became of a request. Those that were refused are not told.
+  /// The result of a request that added a field. Refused requests are not recorded.
   struct Added {
     Call call;
-    uint64_t at_ms = 0;  // by its dot; 0: not known
+    uint64_t at_ms = 0;  // The timestamp of the write's dot, or 0 if it is unknown.
   };
   struct Removed {
     Call call;
-    std::optional<std::string> field;  // none: all that it saw (DEL)
-    bool took_any = false;             // as far as is known
+    std::optional<std::string> field;  // Unset if the request removes all fields, as DEL does.
+    bool took_any = false;  // True if the request removed a field or may have done so.
     bool left_none = false;
-    uint64_t floor_ms = 0;  // it also takes what is stamped up to then, seen or not
+    /// The request also removes all fields with timestamps up to this time, even unseen ones.
+    uint64_t floor_ms = 0;
   };
-  /// A read whose quorum meets every write's.
+  /// A read whose quorum overlaps every write quorum.
   struct Seen {
     Call call;
     std::string field;
@@ -37,9 +38,10 @@ class CartJudge {
   };
   struct Ended {
     Call call;
-    uint64_t end_ms = 0;  // by the cluster clock; 0: PERSIST. Set by check()
+    /// The expiry time by the cluster clock, or 0 for PERSIST. check() fills it in.
+    uint64_t end_ms = 0;
     bool was_applied = false;
-    uint64_t stamp_ms = 0;  // of its dot; 0: unknown
+    uint64_t stamp_ms = 0;  // The timestamp of the write's dot, or 0 if it is unknown.
   };
 
   void added(const std::string& field, Added add) { adds_.emplace(field, std::move(add)); }
@@ -47,9 +49,10 @@ class CartJudge {
   void seen(Seen read) { reads_.push_back(std::move(read)); }
   void ended(Ended end) { ends_.push_back(std::move(end)); }
 
-  /// What all copies hold at the end.
+  /// Records the state that all replicas hold at the end of the run.
   void found(const State& state, uint8_t type, uint64_t now_ms);
-  /// What is wrong, for people; empty: nothing. `is_sloppy`: a request may have missed copies.
+  /// Returns a description of a violation, or an empty string. `is_sloppy` means that read and
+  /// write quorums may not have overlapped.
   [[nodiscard]] std::string check(bool is_sloppy, Oracle& oracle);
 
  private:

@@ -32,7 +32,7 @@ void Client::count(Probes& probes) const {
 
 Number Client::any_node() {
   std::vector<SimNode*> members = cluster_.members();
-  // One that is going, or never was there, is asked at times.
+  // Occasionally choose a node that is leaving or has never joined.
   return members.empty() || prng_.one_in(20)
              ? static_cast<Number>(1 + prng_.below(cluster_.node_count()))
              : members[prng_.below(members.size())]->number();
@@ -49,8 +49,8 @@ void Client::think() {
   });
 }
 
-/// Where nothing fails, once all nodes see each other: read-modify-writes of a key then meet at one
-/// node.
+/// In a run without faults, clients wait until all nodes see each other, so that no request fails
+/// because the cluster is still starting.
 bool Client::may_begin() {
   has_begun_ = has_begun_ || !cluster_.plan().is_peaceful() || cluster_.all_see_each_other();
   return has_begun_;
@@ -96,7 +96,7 @@ void Client::act() {
     case KeyClass::kContested:
     case KeyClass::kRegrouped:
     case KeyClass::kElements:
-      return;  // behind the common ones
+      return;  // These keys belong to the contention workloads.
   }
 }
 
@@ -107,7 +107,7 @@ void Client::keep(uint32_t key, KeptContext context) {
   }
 }
 
-/// The newest context mostly, an old one or none at times.
+/// Usually returns the newest context, and sometimes an older or empty one.
 Client::KeptContext Client::choose_context(uint32_t key) {
   const auto& kept = contexts_[key];
   if (kept.empty() || prng_.below(100) < 20) {
@@ -166,7 +166,8 @@ void Client::write(uint32_t key, OpKind kind, Modification modification) {
   ask(std::move(request), std::move(event), given);
 }
 
-/// A context that must be refused: another key's, or one of which a character was changed.
+/// Returns a context that the node must reject: that of another key, or one with a changed
+/// character.
 std::string Client::forge(uint32_t key, const std::string& text) {
   for (uint32_t other = 0; other < contexts_.size(); ++other) {
     if (other != key && !contexts_[other].empty() && !contexts_[other].back().text.empty() &&
@@ -180,7 +181,7 @@ std::string Client::forge(uint32_t key, const std::string& text) {
   return forged;
 }
 
-/// At times more than is configured: all copies, synced ones, primaries.
+/// Occasionally overrides the configured quorum with W = N or an explicit PW or DW.
 QuorumSpec Client::choose_quorum(const Operation& operation) {
   const Plan& plan = cluster_.plan();
   QuorumSpec quorum = operation.quorum;
@@ -271,7 +272,7 @@ void Client::took(const Asked& asked, Reply&& reply) {
   think();
 }
 
-/// An acknowledged write is where its quorum says, now.
+/// Checks that an acknowledged write is stored on as many nodes as its quorum requires.
 void Client::check_copies(const Asked& asked, const Reply& reply) {
   const Plan& plan = cluster_.plan();
   const uint32_t key = cluster_.oracle().write(asked.write).key;
@@ -280,9 +281,9 @@ void Client::check_copies(const Asked& asked, const Reply& reply) {
     return;
   }
   CopiesSeen copies;
-  // The configured W is capped at the length of the list, which is one less while the place of a
-  // member that was removed is open, and as long as a cluster that is growing. Keys may have two
-  // copies where n of keyspaces changes.
+  // The configured W is capped at the length of the preference list. The list is shorter while a
+  // removed member has no successor, while the cluster has fewer than N nodes, and if a keyspace's
+  // N is lowered to 2.
   const bool grows = plan.nodes < plan.replicas;
   const auto length = static_cast<uint8_t>(
       grows ? plan.nodes : plan.replicas - (plan.ring_change_every_ms == 0 ? 0 : 1));
@@ -291,9 +292,9 @@ void Client::check_copies(const Asked& asked, const Reply& reply) {
     return number == QuorumSpec::kAsConfigured ? std::min(otherwise, cap) : number;
   };
   copies.needed = std::max(configured(asked.quorum.w, plan.write_quorum(key)), asked.quorum.pw);
-  // A hint goes once the configured W of primaries hold what it holds, whatever the write asked
-  // for: where its age passes the limit, which it may as it is made where clocks differ by as much,
-  // and where its holder leaves.
+  // A hint that expires, or whose node leaves, is dropped once the configured W primaries hold its
+  // write, even if the request asked for a higher W. With enough clock skew a hint expires as soon
+  // as it is created.
   const bool are_born_old = plan.hint_ttl_ms <= 2 * static_cast<uint64_t>(plan.clock_skew_ms_max) +
                                                     plan.request_timeout_ms;
   if (plan.quorum.is_sloppy && (are_born_old || plan.ring_change_every_ms != 0)) {
@@ -307,12 +308,12 @@ void Client::check_copies(const Asked& asked, const Reply& reply) {
   cluster_.oracle().check_copies(asked.write, copies);
 }
 
-/// Where nothing fails, nothing that goes by the configured quorums is refused or given up: not
-/// while nodes join and leave either. Read-modify-writes may end unknown as their primary changes,
-/// a write whose copy goes, and may come again as another (took() sees to both), and what slow
-/// messages delay: there and back, and in each epoch its document and word of it first. Where a
-/// node gets a copy again that it has not erased yet, and a round has been since, it empties that
-/// first: W that are all may take a while.
+/// Checks that requests with the configured quorums succeed in a run without faults, even while
+/// nodes join and leave. These failures are allowed:
+/// - Atomic commands, and writes whose coordinating replica was removed. took() skips both.
+/// - Timeouts that slow messages explain: one round trip, plus two for each new epoch.
+/// - Writes that need all replicas, if a node regains a partition after a reap round and must first
+/// erase its old data.
 void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& quorum,
                           uint64_t asked_us, uint32_t timeout_ms) {
   const OutcomeCode code = reply.outcome.code;
@@ -326,8 +327,8 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max;
   const MembershipJudge& judge = cluster_.membership_judge();
   const uint64_t messages = 2 + 4 * judge.epochs_since(asked_us);
-  // A newcomer that asks members before they know it asks them again only a while later, and is
-  // waited for meanwhile.
+  // A new member that contacts others before they know it retries only after a delay, and requests
+  // wait for it meanwhile.
   constexpr uint64_t kMeetsAllUs = 500'000;
   const bool may_meet = judge.epochs_since(asked_us - std::min(asked_us, kMeetsAllUs)) != 0;
   const bool is_hung = took_us >= timeout_us &&
@@ -338,7 +339,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
       !reply.is_refused && !reply.is_early && plan.must_serve() &&
       (!may_come_back || cluster_.ring_operator().spares_an_owner(key))) {
     cluster_.oracle().fail(
-        "an error though nothing failed: code " + std::to_string(static_cast<int>(code)) + ", " +
+        "a request failed without any fault: code " + std::to_string(static_cast<int>(code)) + ", " +
         std::to_string(reply.outcome.seen) + " of " + std::to_string(reply.outcome.needed) +
         ", key " + std::to_string(key) + ", after " + std::to_string(took_us / 1000) + " ms");
   }

@@ -9,17 +9,19 @@
 
 namespace kindred::sim {
 
-/// One client: a request at a time, at random nodes, with the contexts it was given kept a while.
+/// A simulated client. It sends one request at a time to a random node, and keeps recent contexts
+/// for later writes.
 class Client {
  public:
   Client(SimCluster& cluster, uint32_t number);
   void count(Probes& probes) const;
 
  private:
-  /// A context with what its holder has really met and been shown.
+  /// A context, with the writes that are really in its causal past and the versions that the client
+  /// was shown.
   struct KeptContext {
     std::string text;
-    ClientContext covered;  // what the text says
+    ClientContext covered;  // The decoded form of `text`.
     Knowledge met;
     Knowledge shown;
   };
@@ -30,7 +32,7 @@ class Client {
   void read(uint32_t key, bool is_get);
   void write_versions(uint32_t key);
   void write(uint32_t key, OpKind kind, Modification modification);
-  /// A write that has been asked for.
+  /// A write that is waiting for its reply.
   struct Asked {
     uint32_t write = 0;
     KeptContext given;

@@ -1,4 +1,4 @@
-// What a client reads: keys and whole scans.
+// The simulated client's reads and scans.
 #include <algorithm>
 
 #include "protocol/record/key.h"
@@ -72,7 +72,7 @@ void Client::take_read(const ReadCheck& check, Number node, const Reply& reply) 
   keep(check.key, std::move(kept));
 }
 
-/// A whole SCAN, each page at another node.
+/// Runs a full SCAN, requesting each page from a random node.
 void Client::scan() {
   ++scans_;
   scan_ = cluster_.oracle().begin_scan(cluster_.queue().now_us());

@@ -45,7 +45,7 @@ uint32_t SimCluster::key_index(const KeyRef& key) const {
       return i;
     }
   }
-  std::abort();  // a shard made a key up
+  std::abort();  // A shard used a key that no client knows.
 }
 
 Operation SimCluster::add_program(Program program) {
@@ -62,7 +62,7 @@ const Program& SimCluster::program_of(const Operation& operation) const {
   return programs_.at(std::stoul(std::string(operation.value.bytes())));
 }
 
-/// All nodes name each other as seeds, and start as the plan says.
+/// Starts the nodes as the plan specifies. The initial nodes list each other as seeds.
 void SimCluster::start_nodes() {
   std::vector<Address> seeds;
   for (Number number = 1; number <= plan_.nodes; ++number) {
@@ -135,7 +135,8 @@ void SimCluster::run_until_us(uint64_t time_us) {
   }
 }
 
-/// `done`, called with `nothing()` where a node hangs; what it says later is not heard.
+/// Wraps `done` in a client timeout. If the node hangs, `done` receives `nothing()` and the late
+/// reply is ignored.
 template <typename Answer, typename Nothing>
 std::function<void(Answer)> SimCluster::patiently(std::function<void(Answer)> done,
                                                   Nothing nothing) {
@@ -160,7 +161,7 @@ std::function<void(Answer)> SimCluster::patiently(std::function<void(Answer)> do
 void SimCluster::ask(Number number, Request request, std::function<void(Reply&&)> done) {
   SimNode& target = node(number);
   if (!target.is_up()) {
-    Reply reply;  // nobody listens there
+    Reply reply;  // The connection is refused.
     reply.is_refused = true;
     reply.outcome.code = OutcomeCode::kNoReplicas;
     return done(std::move(reply));
@@ -226,7 +227,7 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
       timeout_ms * 1000ULL + kAnswerSlackUs +
       (reply.may_be_extended ? extensions * plan_.request_timeout_ms * 1000 : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
-    oracle_.fail("answered after " + std::to_string(took_us / 1000) + " ms, the timeout being " +
+    oracle_.fail("a request was answered after " + std::to_string(took_us / 1000) + " ms, but its timeout is " +
                  std::to_string(timeout_ms) + " ms");
   }
 }

@@ -24,24 +24,25 @@
 
 namespace kindred::sim {
 
-/// Counts of what happened, over all seeds: a path that never ran was not tested.
+/// Event counters, summed over all seeds. They show which code paths the runs exercised.
 struct Probes {
   std::map<std::string, uint64_t> counts;
   void add(const std::string& name, uint64_t by = 1) { counts[name] += by; }
 };
 
-/// Whole nodes in one thread, from one seed: time, network, disks, clocks and failures.
+/// Simulates a cluster in one thread. The seed determines the behaviour of the network, disks and
+/// clocks, and all faults.
 class SimCluster {
  public:
   SimCluster(const Plan& plan, Trace& trace, Probes& probes);
 
-  /// The whole run. Oracle::failed() tells the verdict.
+  /// Runs the simulation to its end. Oracle::failed() reports the result.
   void run();
   Oracle& oracle() { return oracle_; }
   MembershipJudge& membership_judge() { return membership_judge_; }
   Faults& faults() { return faults_; }
   Operator& ring_operator() { return operator_; }
-  /// The nodes that are to be members.
+  /// Returns the nodes that the operator wants to be members.
   std::vector<SimNode*> members();
   const Plan& plan() const { return plan_; }
   EventQueue& queue() { return queue_; }
@@ -61,29 +62,30 @@ class SimCluster {
   Operation add_program(Program program);
   const Program& program_of(const Operation& operation) const;
 
-  /// A client's request to a node; `done` is called once.
+  /// Sends a client's request to a node. `done` is called once.
   void ask(Number number, Request request, std::function<void(Reply&&)> done);
-  /// A page of keys; not ok where the node is gone.
+  /// Requests one SCAN page. The page is not `ok` if the node is down.
   void ask_scan(Number number, const ScanRequest& request,
                 std::function<void(const ScanPage&)> done);
-  /// The copies that hold a dot; none are counted where one may have lost it since `since_us`.
+  /// Counts the nodes that hold a dot. If a replica may have lost data since `since_us`, the counts
+  /// are set to their maximum so that the check passes.
   void count_copies(uint32_t key, uint32_t dot, uint64_t since_us, CopiesSeen* copies);
-  /// What the node acknowledged may be gone from there.
+  /// Records that the node may have lost acknowledged writes.
   void note_loss(SimNode& node);
-  /// The same of one partition's copy alone.
+  /// Records that the node may have lost acknowledged writes of one partition.
   void note_loss_of(SimNode& node, uint16_t partition);
-  /// Whether the copy that made the dot is no owner's any more.
+  /// Returns true if the replica that issued the dot has been removed or is being handed off.
   bool has_gone(const Dot& dot);
   bool has_lost() const { return lost_us_ != 0; }
-  /// For how long nodes were paused or procedures suspended since then, in total.
+  /// Returns the total length of node pauses and procedure suspensions since `since_us`.
   uint64_t paused_since(uint64_t since_us) const;
   void note_pause(uint64_t length_us) { pauses_.emplace_back(queue_.now_us(), length_us); }
   /// From now on, requests may wait for the locks of cross-partition transactions.
   void note_cross_partition() { has_cross_partition_ = true; }
-  /// Every request is answered in time, but by nodes that stood still.
+  /// Checks that a request was answered within its timeout, not counting pauses.
   void check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms);
   void collect_probes(Shard& shard);
-  /// All are members, hold the same document and take all the others for up.
+  /// Returns true if all members have the same configuration and consider each other up.
   bool all_see_each_other();
 
  private:
@@ -92,7 +94,7 @@ class SimCluster {
   void start_nodes();
   void run_until_us(uint64_t time_us);
 
-  // ending.cc
+  // These methods are defined in ending.cc.
   void heal();
   void converge();
   PartitionIndex partition_of(uint32_t key, const ClusterDocument& document) const;
@@ -129,9 +131,9 @@ class SimCluster {
   std::deque<Program> programs_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   bool is_healing_ = false;
-  std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // beginning, length
   bool has_cross_partition_ = false;
-  uint64_t lost_us_ = 0;  // when a copy last lost something
+  std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // The start time and length of each pause.
+  uint64_t lost_us_ = 0;  // When a replica last lost data.
   ClientToken last_token_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// Clients that share carts: hashes or sets to which they add, from which they remove, and which are
-// deleted and given an end as a whole.
+// The `carts` workload: clients add and remove fields of shared hashes or sets, delete them and set
+// their TTLs.
 #include <string>
 #include <utility>
 #include <vector>
@@ -38,7 +38,7 @@ class CartClient final : public ContestClient {
     return on_elements(contest, 0, {.what = what, .arguments = std::move(arguments)});
   }
 
-  /// Some fields at once, which nobody has used before. kReplace ends all others, as SET does.
+  /// Adds a few new, unique fields. kReplace also removes all other fields.
   void add(size_t contest, ElementRequest::What what = ElementRequest::What::kPut) {
     std::vector<std::string> fields(prng_.between(1, 3));
     std::vector<std::string_view> arguments;
@@ -76,7 +76,7 @@ class CartClient final : public ContestClient {
                });
   }
 
-  /// One of its last fields, which it may have removed since.
+  /// Reads a field that this client added recently and may have removed since.
   void look_up() {
     const auto [contest, field] =
         used_[used_.size() - 1 - prng_.below(std::min<size_t>(used_.size(), 8))];
@@ -99,7 +99,7 @@ class CartClient final : public ContestClient {
                });
   }
 
-  /// EXPIRE, or PERSIST where it lives for 0 ms.
+  /// Sends EXPIRE, or PERSIST if `lives_ms` is 0.
   void let_end(size_t contest, uint32_t lives_ms) {
     Request request = on(contest, 0, OpKind::kModify,
                          lives_ms == 0 ? Modification::kPersist : Modification::kExpire);
@@ -111,7 +111,7 @@ class CartClient final : public ContestClient {
   }
 
   void request_on(size_t contest, Request request, Done done) {
-    Effect effect;  // by which the others are judged; a cart has a judge of its own
+    Effect effect;  // This is a placeholder, because carts have their own checker.
     const Modification modification = request.operation.modification;
     const bool moves_end =
         modification == Modification::kExpire || modification == Modification::kPersist;
@@ -121,8 +121,9 @@ class CartClient final : public ContestClient {
         std::move(done));
   }
 
-  std::vector<std::pair<size_t, std::string>> fields_;  // that it has put somewhere
-  std::vector<std::pair<size_t, std::string>> used_;    // the same, with those that it has removed
+  // The fields that this client has added and not yet removed.
+  std::vector<std::pair<size_t, std::string>> fields_;
+  std::vector<std::pair<size_t, std::string>> used_;  // All fields that this client has added.
   uint32_t count_ = 0;
 };
 

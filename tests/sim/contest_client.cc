@@ -66,7 +66,8 @@ ContestClient::ContestClient(Contest::Kind kind, SimCluster& cluster, ContestJud
   think();
 }
 
-/// Where nothing fails, once all nodes have seen each other for a second: they know the time then.
+/// In a run without faults, clients wait until all nodes see each other and the configuration has
+/// been stable for a second. By then the nodes know the cluster time.
 bool ContestClient::may_begin() const {
   constexpr uint64_t kKnownUs = 1'000'000;
   const uint64_t now_us = cluster_.queue().now_us();
@@ -75,7 +76,7 @@ bool ContestClient::may_begin() const {
           cluster_.membership_judge().epochs_since(now_us - kKnownUs) == 0);
 }
 
-/// All clients rush at the same times.
+/// Returns the delay before the next request. All clients have their bursts at the same times.
 uint64_t ContestClient::pause_us() {
   constexpr uint64_t kSpellUs = 500'000;
   const Plan& plan = cluster_.plan();
@@ -136,7 +137,7 @@ void ContestClient::look_last() {
       continue;
     }
     Request request = range_of(contest, 0);
-    request.operation.quorum.r = 1;  // each copy has an index of its own
+    request.operation.quorum.r = 1;  // Each replica has its own index to check.
     request.operation.quorum.timeout_ms = kLastLookMs / 2;
     cluster_.ask(
         members[number_ % members.size()]->number(), std::move(request),
@@ -176,14 +177,14 @@ void ContestClient::send(size_t contest, Request request, Call call,
   judge_.begins(contest, call);
   if (cluster_.trace().on()) {
     cluster_.trace().add(call.began_us,
-                         "contest " + std::to_string(contest) + " is asked: " + describe(call));
+                         "workload " + std::to_string(contest) + " sends: " + describe(call));
   }
   cluster_.ask(home_, std::move(request),
                [this, call = std::move(call), done = std::move(done)](Reply&& reply) mutable {
                  const Fate fate = fate_of(reply);
                  home_ = fate == Fate::kAcked ? home_ : 0;
                  call.dot = reply.outcome.dot.is_zero() ? "" : text(reply.outcome.dot);
-                 // A key that is being carried is waited for as long again.
+                 // A request on a migrating key may take twice the timeout.
                  const Plan& plan = cluster_.plan();
                  cluster_.check_answer_time(reply, call.began_us,
                                             plan.request_timeout_ms * (plan.places > 1 ? 2 : 1));
@@ -206,8 +207,8 @@ void ContestClient::check_served(const Call& call, const Reply& reply, Fate fate
   }
   const std::string how =
       fate == Fate::kAcked ? "" : ", code " + std::to_string(static_cast<int>(reply.outcome.code));
-  cluster_.oracle().fail("nothing failed, and yet this took " + std::to_string(took_us / 1000) +
-                         " ms of " + std::to_string(most_us / 1000) + how + ":\n    " +
+  cluster_.oracle().fail("a request failed or was slow without any fault: it took " + std::to_string(took_us / 1000) +
+                         " ms, the limit is " + std::to_string(most_us / 1000) + how + ":\n    " +
                          describe(call));
 }
 
@@ -226,7 +227,7 @@ void ContestClient::ask(size_t contest, Request request, std::vector<Effect> eff
          ended.ended_us = is_known ? cluster_.queue().now_us() : Call::kNever;
          if (cluster_.trace().on()) {
            cluster_.trace().add(cluster_.queue().now_us(),
-                                (was_applied ? "told: " : "refused: ") + describe(ended));
+                                (was_applied ? "reply: " : "refused: ") + describe(ended));
          }
          if (was_applied) {
            judge_.ended(contest, ended);
@@ -258,7 +259,8 @@ void ContestClient::get(size_t contest, uint32_t key,
          Shown shown;
          shown.is_newest = reply.outcome.strict && cluster_.plan().is_strict(key_of(contest, key));
          shown.witness = witness(reply.outcome.state, reply.cluster_ms);
-         for (const Sibling& sibling : reply.outcome.state.siblings) {  // the newest is the last
+         // The last sibling is the newest.
+         for (const Sibling& sibling : reply.outcome.state.siblings) {
            if (!sibling.expired(reply.cluster_ms)) {
              shown.value = std::stoll(std::string(sibling.value.bytes()));
            }
@@ -266,7 +268,7 @@ void ContestClient::get(size_t contest, uint32_t key,
          ended.ended_us = cluster_.queue().now_us();
          ended.effects.front().told = shown.value;
          if (cluster_.trace().on()) {
-           cluster_.trace().add(ended.ended_us, "told: " + describe(ended));
+           cluster_.trace().add(ended.ended_us, "reply: " + describe(ended));
          }
          done(ended, shown);
        });

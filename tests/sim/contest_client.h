@@ -13,7 +13,8 @@
 
 namespace kindred::sim {
 
-/// One client that contends with others: a request at a time, to nodes as the plan says.
+/// The base class of clients that compete for a few keys. The plan determines their pace and how
+/// they choose nodes.
 class ContestClient {
  public:
   ContestClient(Contest::Kind kind, SimCluster& cluster, ContestJudge& judge, uint32_t number);
@@ -22,19 +23,19 @@ class ContestClient {
   ContestClient& operator=(const ContestClient&) = delete;
 
   static constexpr uint32_t kLastLookMs = 2000;
-  /// Once the cluster has settled: reads its lists and sorted sets by rank, for the judge.
+  /// Reads the lists and sorted sets by rank for the checker. Called once the cluster has settled.
   void look_last();
 
  protected:
-  /// The next request; its end calls think().
+  /// Sends the next request, and calls think() when it completes.
   virtual void act(size_t contest) = 0;
   void think();
 
-  /// A request on one key of a contest.
+  /// Builds a request on one key of a workload.
   Request on(size_t contest, uint32_t key, OpKind kind, Modification modification) const;
-  /// The same on its elements, which are of the contest's type.
+  /// Builds a request on the elements of a collection of the workload's type.
   Request on_elements(size_t contest, uint32_t key, ElementRequest request) const;
-  /// LRANGE or ZRANGE of all.
+  /// Builds an LRANGE or ZRANGE of all elements.
   Request range_of(size_t contest, uint32_t key) const;
   uint8_t type_of(size_t contest) const { return cluster_.plan().contests[contest].type; }
   Request procedure(Program program) const;
@@ -42,21 +43,22 @@ class ContestClient {
   Number choose_node();
   void leave_node() { home_ = 0; }
 
-  /// Called with the call as it ended, known or unknown, and what came; not where nothing was
-  /// applied. `fill` takes what was told into the effects before that; false: it came to nothing.
+  /// `Fill` copies the results of a reply into the call's effects, and returns false if the request
+  /// had no effect. `Done` then receives the call, unless it is certain that nothing was applied.
   using Fill = std::function<bool(Call&, const Reply&)>;
   using Done = std::function<void(const Call&, const Reply&)>;
   void ask(size_t contest, Request request, std::vector<Effect> effects, Fill fill, Done done);
-  /// The same where the contest has a judge of its own.
+  /// Sends a request of a workload that has its own checker and so records no effects.
   void ask(size_t contest, Request request, Done done);
 
   uint32_t key_of(size_t contest, uint32_t key) const;
 
-  /// A plain GET: what it shows, and what WATCH keeps of it. `done` is not called where it fails.
+  /// The result of get(): the value and the fingerprint that WATCH would keep. get() does not call
+  /// `done` if the read fails.
   struct Shown {
     std::optional<int64_t> value;
     uint64_t witness = 0;
-    bool is_newest = false;  // it met all that was acknowledged before it began
+    bool is_newest = false;  // True if the read must see all previously acknowledged writes.
   };
   void get(size_t contest, uint32_t key, std::function<void(const Call&, const Shown&)> done);
 
@@ -74,7 +76,7 @@ class ContestClient {
 
   std::vector<size_t> contests_;
   bool has_begun_ = false;
-  Number home_ = 0;  // the node that it keeps to while that answers
+  Number home_ = 0;  // The node that the client uses until a request fails.
 };
 
 using ClientMaker = std::unique_ptr<ContestClient>(Contest::Kind kind, SimCluster& cluster,
@@ -83,10 +85,10 @@ ClientMaker make_bank_client, make_board_client, make_cart_client, make_counter_
     make_lock_client, make_queue_client, make_serial_client, make_transfer_client,
     make_visitor_client;
 
-/// The items of an answer on elements.
+/// Decodes the items in the reply to a collection command.
 [[nodiscard]] std::vector<std::string> items_of(const Outcome& outcome);
 
-/// One for each contest and more, as many as the plan says.
+/// Creates the planned number of clients, distributed evenly over the workloads.
 [[nodiscard]] std::vector<std::unique_ptr<ContestClient>> make_contest_clients(SimCluster& cluster,
                                                                                ContestJudge& judge);
 

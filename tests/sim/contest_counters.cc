@@ -1,4 +1,4 @@
-// Clients that count. Some counters are also set, deleted and given an end.
+// The counter workloads. Some counters are also set, deleted and given a TTL.
 #include <utility>
 
 #include "replication/types/element_request.h"
@@ -46,7 +46,7 @@ class CounterClient final : public ContestClient {
     ask(contest, std::move(request), {effect}, told_integer, nothing);
   }
 
-  /// Each life that begins so has numbers of its own.
+  /// Each SET starts a separate range of numbers, so a value identifies the SET before it.
   void set(size_t contest) {
     constexpr int64_t kApart = 1'000'000;
     Effect effect;

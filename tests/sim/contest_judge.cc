@@ -14,19 +14,20 @@ namespace kindred::sim {
 
 namespace {
 
-/// What a deposit adds to the sum of all accounts; transfers leave it.
+/// Returns the amount that a call adds to the sum of all accounts, which is 0 for transfers.
 int64_t adds(const Call& call) {
   const Effect& effect = call.effects.front();
   return call.effects.size() == 1 && effect.kind == Effect::Kind::kAdd ? effect.value : 0;
 }
 
-/// GETDEL, which takes a lock whoever has it by then.
+/// Returns true for GETDEL, which releases a lock regardless of its current owner.
 bool removes_blindly(const Call& call) {
   return call.effects.size() == 2 && call.effects.front().kind == Effect::Kind::kRead &&
          call.effects.back().kind == Effect::Kind::kDelete;
 }
 
-/// A plain SET that meets a higher stamp is written again above it, and may show each time.
+/// A plain SET that finds a higher timestamp is written again above it, and each attempt may be
+/// visible.
 std::vector<Call> with_repeats(std::vector<Call> calls) {
   constexpr size_t kRepeatsMax = 3;
   const size_t count = calls.size();
@@ -42,8 +43,8 @@ std::vector<Call> with_repeats(std::vector<Call> calls) {
   return calls;
 }
 
-/// What the slowest and the fastest node that serves take for the cluster's time; the fastest may
-/// have jumped back since.
+/// Returns the lowest current cluster clock of the ready nodes, and the highest value that any has
+/// reached. A clock may have jumped back since.
 std::pair<uint64_t, uint64_t> clocks_ms(SimCluster& cluster) {
   uint64_t first_ms = std::numeric_limits<uint64_t>::max();
   uint64_t last_ms = cluster.oracle().highest_clock_ms();
@@ -64,7 +65,7 @@ bool is_of_numbers(const Contest& contest) {
   return contest.type == kTypeString || contest.kind == Contest::Kind::kFieldCounter;
 }
 
-/// The number that a contest is about, as a key's state shows it.
+/// Returns the number stored in a string or in the counter field of a hash.
 std::optional<int64_t> number_in(const State& state, uint64_t now_ms) {
   if (const auto field = Elements(state, kTypeHash, now_ms).find(kCountedField); field) {
     return std::stoll(std::string(field->value));
@@ -75,7 +76,7 @@ std::optional<int64_t> number_in(const State& state, uint64_t now_ms) {
 }
 
 std::string named(size_t contest) {
-  return " of contest " + std::to_string(contest) + ":\n    ";
+  return " in workload " + std::to_string(contest) + ":\n    ";
 }
 
 }  // namespace
@@ -121,13 +122,13 @@ void ContestJudge::check_counter(size_t contest, const Call& call) {
   const auto [other, is_new] =
       books_[contest].by_answer.try_emplace(*call.effects.front().told, call);
   if (!is_new) {
-    cluster_.oracle().fail("a number was answered twice" + named(contest) +
+    cluster_.oracle().fail("two increments returned the same value" + named(contest) +
                            describe(other->second) + "\n    " + describe(call));
   }
 }
 
-/// By every clock of a node that serves. While these are far apart, as one has just started or has
-/// jumped, by any.
+/// Normally the lock lasts until the slowest clock reaches its expiry time. While clocks are far
+/// apart, after a restart or a jump, the fastest clock decides.
 uint64_t ContestJudge::left_ms(uint64_t over_ms) {
   constexpr uint64_t kApartMsMax = 20;
   const auto [first_ms, last_ms] = clocks_ms(cluster_);
@@ -138,12 +139,12 @@ uint64_t ContestJudge::left_ms(uint64_t over_ms) {
 void ContestJudge::took(size_t contest, const Call& call, uint64_t over_ms) {
   std::optional<Owner>& owner = books_[contest].owner;
   if (clocks_ms(cluster_).second >= over_ms) {
-    return;  // it was told too late to own anything
+    return;  // The lock had expired when the reply arrived.
   }
   if (const uint64_t left = owner ? left_ms(owner->over_ms) : 0;
       left != 0 && !may_be_taken_away(contest)) {
     cluster_.oracle().fail("a lock has two owners" + named(contest) + describe(owner->taken) +
-                           ", its own for " + std::to_string(left) + " ms more\n    " +
+                           ", valid for " + std::to_string(left) + " ms more\n    " +
                            describe(call));
   }
   owner = Owner{call, over_ms};
@@ -156,7 +157,7 @@ void ContestJudge::gives_back(size_t contest, uint32_t client) {
   }
 }
 
-/// By a GETDEL that came too late. Each explains one loss.
+/// Returns true if a late GETDEL may have released the lock. Each GETDEL explains one loss.
 bool ContestJudge::may_be_taken_away(size_t contest) {
   Book& book = books_[contest];
   if (book.blind_removals <= 0) {
@@ -167,12 +168,12 @@ bool ContestJudge::may_be_taken_away(size_t contest) {
   return true;
 }
 
-/// A read goes by the clock of the node that it is asked at.
+/// A read uses the clock of the node that receives it, so the fastest clock decides.
 void ContestJudge::lost(size_t contest, const Call& call, std::optional<int64_t> shown) {
   const std::optional<Owner>& owner = books_[contest].owner;
   if (owner && owner->taken.client == call.client && clocks_ms(cluster_).second < owner->over_ms &&
       !may_be_taken_away(contest)) {
-    cluster_.oracle().fail("a lock was lost before its time: there is " +
+    cluster_.oracle().fail("a lock was lost before it expired: the key holds " +
                            (shown ? std::to_string(*shown) : "nothing") + named(contest) +
                            describe(owner->taken) + "\n    " + describe(call));
   }
@@ -185,7 +186,7 @@ void ContestJudge::check_sum(size_t contest, const Call& look, int64_t least) {
   }
   const int64_t most = books_[contest].may_be_added;
   if (sum < least || sum > most) {
-    cluster_.oracle().fail("accounts have " + std::to_string(sum) + " together, not " +
+    cluster_.oracle().fail("the accounts sum to " + std::to_string(sum) + ", expected " +
                            std::to_string(least) + " to " + std::to_string(most) + named(contest) +
                            describe(look));
   }
@@ -206,11 +207,11 @@ void ContestJudge::check_counted(size_t contest, const State& state, uint64_t no
   const bool is_read = !has_elements(state) || left.merge(shown_hyperloglog(state, now_ms).bytes());
   if (!is_read || !is_within(books_[contest].counted, left) ||
       !is_within(left, books_[contest].may_be_counted)) {
-    cluster_.oracle().fail("a HyperLogLog lost a visitor, or has one who never came");
+    cluster_.oracle().fail("a HyperLogLog lost an element or holds one that was never added");
   }
 }
 
-/// What the copies' indexes told is what their engines hold.
+/// Checks that reads through the replicas' indexes returned the stored elements.
 void ContestJudge::check_ranked(size_t contest, const State& state, uint64_t now_ms) {
   std::vector<std::string> stored = jobs_in(state, kTypeList, now_ms);
   for (const Element& member : sorted_members(state, now_ms)) {
@@ -220,7 +221,7 @@ void ContestJudge::check_ranked(size_t contest, const State& state, uint64_t now
   for (const std::vector<std::string>& told : books_[contest].ranked) {
     cluster_.probes().add("index_compared");
     if (told != stored) {
-      cluster_.oracle().fail("index and elements differ in contest " + std::to_string(contest));
+      cluster_.oracle().fail("index and elements differ in workload " + std::to_string(contest));
     }
   }
 }
@@ -254,7 +255,7 @@ void ContestJudge::found(uint32_t key, uint32_t place, const State& state) {
   }
 }
 
-/// Each acknowledged increment counts, and no other does.
+/// Checks that the counter includes every acknowledged increment and no refused one.
 void ContestJudge::check_end_of_counter(size_t contest) {
   if (!is_plain_counter(cluster_.plan().contests[contest].kind)) {
     return;
@@ -269,7 +270,7 @@ void ContestJudge::check_end_of_counter(size_t contest) {
   if (left < known || left > known + unknown) {
     cluster_.oracle().fail("a counter is " + std::to_string(left) + " after " +
                            std::to_string(known) + " acknowledged increments and " +
-                           std::to_string(unknown) + " of unknown outcome, contest " +
+                           std::to_string(unknown) + " of unknown outcome, workload " +
                            std::to_string(contest));
   }
 }
@@ -304,7 +305,7 @@ void ContestJudge::check() {
     }
     if (!is_of_numbers(contest)) {
       if (const std::string flaw = flaw_in(i); !flaw.empty()) {
-        cluster_.oracle().fail("contest " + std::to_string(i) + ": " + flaw);
+        cluster_.oracle().fail("workload " + std::to_string(i) + ": " + flaw);
       }
       continue;
     }
@@ -322,7 +323,7 @@ void ContestJudge::check() {
       call.taken_us = call.is_known() ? 0 : cluster_.oracle().write(call.write).taken_us;
     }
     books_[i].calls.push_back(look);
-    // One node's clock sets an end, and another's finds it over.
+    // One node's clock sets the expiry time, and another node's clock may evaluate it.
     const uint64_t error_ms = cluster_.oracle().clock_error_ms_max() +
                               cluster_.oracle().lock_delay_ms_max() +
                               static_cast<uint64_t>(cluster_.plan().clock_skew_ms_max);
@@ -332,7 +333,7 @@ void ContestJudge::check() {
     if (found.verdict == OrderFound::Verdict::kTooMany) {
       cluster_.probes().add("order_given_up");
     } else if (found.verdict == OrderFound::Verdict::kUnexplained) {
-      cluster_.oracle().fail("contest " + std::to_string(i) + ": " + found.text, found.at_us);
+      cluster_.oracle().fail("workload " + std::to_string(i) + ": " + found.text, found.at_us);
     }
   }
 }

@@ -17,31 +17,32 @@ namespace kindred::sim {
 
 class SimCluster;
 
-/// Judges what clients were told of the plan's contests. What can be seen at once fails at once;
-/// at the end one order of all requests must explain all answers.
+/// Checks the replies that the clients of the contention workloads receive. Obvious violations fail
+/// immediately. At the end of the run, one serial order of the requests must explain all replies.
 class ContestJudge {
  public:
   explicit ContestJudge(SimCluster& cluster);
 
-  /// A request that may add to the sum of its accounts is under way.
+  /// Records that a request has started.
   void begins(size_t contest, const Call& call);
-  /// It was answered, or never will be. Those of which nothing was applied are `refused` instead.
+  /// Records a request that succeeded or whose outcome is unknown. Requests that had no effect go
+  /// to refused() instead.
   void ended(size_t contest, Call call);
   void refused(size_t contest, const Call& call);
 
-  /// A client was told that it has the lock, until `over_ms` by the cluster clock.
+  /// Records that a client acquired the lock until `over_ms` by the cluster clock.
   void took(size_t contest, const Call& call, uint64_t over_ms);
-  /// The owner asks for the lock's end: from now on it may be another's.
+  /// Records that the owner has started to release the lock, so another client may acquire it.
   void gives_back(size_t contest, uint32_t client);
-  /// A request showed the owner that another has its lock, or nobody.
+  /// Records that the owner read the lock and found it free or held by another client.
   void lost(size_t contest, const Call& call, std::optional<int64_t> shown);
 
-  /// What all accounts together may have, seen by a call that began when they had `least` for
-  /// certain.
+  /// Returns the sum of all acknowledged deposits. Take it when a read of all accounts starts, and
+  /// pass it to check_sum() as the lower bound.
   int64_t sum_least(size_t contest) const { return books_[contest].added; }
   void check_sum(size_t contest, const Call& look, int64_t least);
 
-  /// PFADD.
+  /// Records a PFADD.
   void counted(size_t contest, std::string_view visitor, bool is_known);
 
   CartJudge& cart(size_t contest) { return books_[contest].cart; }
@@ -49,9 +50,10 @@ class ContestJudge {
   SerialChecker& serial(size_t contest) { return books_[contest].serial; }
   BankChecker& bank(size_t contest) { return books_[contest].bank; }
 
-  /// What all replicas of a key hold once the cluster has settled, after `place` regroupings.
+  /// Records the state that all replicas of a key hold once the cluster has settled, after `place`
+  /// key migrations.
   void found(uint32_t key, uint32_t place, const State& state);
-  /// What a read by rank told of the contest's first key then.
+  /// Records the result of a final read by rank of the workload's first key.
   void ranked_last(size_t contest, std::vector<std::string> items) {
     books_[contest].ranked.push_back(std::move(items));
   }
@@ -64,14 +66,15 @@ class ContestJudge {
   };
   struct Book {
     std::vector<Call> calls;
-    std::map<int64_t, Call> by_answer;  // INCRs of a plain counter
+    std::map<int64_t, Call> by_answer;  // The INCRs of a plain counter, by their result.
     std::optional<Owner> owner;
     int64_t blind_removals = 0;                // GETDELs that are under way, or of unknown outcome
-    int64_t added = 0;                         // to accounts, acknowledged
-    int64_t may_be_added = 0;                  // the same with what is open or unknown
-    std::vector<std::optional<int64_t>> left;  // at the end, by key
+    int64_t added = 0;  // The sum of acknowledged deposits.
+    /// `added` plus the deposits that are in flight or of unknown outcome.
+    int64_t may_be_added = 0;
+    std::vector<std::optional<int64_t>> left;  // The final value of each key.
     std::vector<std::vector<std::string>> ranked;
-    HyperLogLog counted;  // as clients were told
+    HyperLogLog counted;  // The visitors of acknowledged PFADDs.
     HyperLogLog may_be_counted;
     CartJudge cart;
     QueueJudge queue;
@@ -79,14 +82,14 @@ class ContestJudge {
     BankChecker bank;
   };
 
-  /// How long a lock is its owner's yet.
+  /// Returns the time until a lock expires.
   uint64_t left_ms(uint64_t over_ms);
   bool may_be_taken_away(size_t contest);
   void check_counter(size_t contest, const Call& call);
   void check_ranked(size_t contest, const State& state, uint64_t now_ms);
   void check_counted(size_t contest, const State& state, uint64_t now_ms);
   void check_end_of_counter(size_t contest);
-  /// What is wrong with what is left of a cart or queue; empty: nothing.
+  /// Describes a violation in the final state of a cart or queue, or returns an empty string.
   std::string flaw_in(size_t contest);
 
   SimCluster& cluster_;

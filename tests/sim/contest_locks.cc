@@ -1,5 +1,5 @@
-// Clients that take locks as people do: SET NX PX with a value of their own, and an end by GETDEL,
-// by WATCH and EXEC, or by time.
+// The `locks` workload: clients acquire a lock with SET NX PX and a unique token. They release it
+// with GETDEL or with WATCH and EXEC, or let it expire.
 #include <utility>
 
 #include "tests/sim/contest_client.h"
@@ -16,7 +16,7 @@ class LockClient final : public ContestClient {
   struct Held {
     size_t contest = 0;
     int64_t token = 0;
-    uint64_t until_us = 0;  // by the client's own clock, from when it asked
+    uint64_t until_us = 0;  // The expiry time by the client's clock, counted from the request.
   };
 
   void act(size_t contest) override {
@@ -26,7 +26,7 @@ class LockClient final : public ContestClient {
     if (!held_) {
       return take(contest);
     }
-    // GETDEL takes what is there: too late, and it is another's.
+    // GETDEL is unconditional, so a late one would release another client's lock.
     const uint64_t runs_us = 2'000ULL * cluster_.plan().request_timeout_ms;
     switch (prng_.below(4)) {
       case 0:
@@ -36,7 +36,7 @@ class LockClient final : public ContestClient {
       case 1:
         return give_back_watched(*held_);
       case 2:
-        held_.reset();  // forgotten: it ends by time
+        held_.reset();  // Let the lock expire.
         return think();
       default:
         return look(*held_);
@@ -68,7 +68,7 @@ class LockClient final : public ContestClient {
         });
   }
 
-  /// GETDEL, by one who knows that it has the lock.
+  /// Releases the lock with GETDEL. The client must be sure that it still holds the lock.
   void give_back(const Held& held) {
     judge_.gives_back(held.contest, number_);
     Effect seen;
@@ -88,7 +88,7 @@ class LockClient final : public ContestClient {
         [](const Call&, const Reply&) {});
   }
 
-  /// The owner's value must be there while its time runs.
+  /// Checks that the key holds the owner's token until the lock expires.
   void look(const Held& held) {
     get(held.contest, 0, [this, held](const Call& call, const Shown& shown) {
       if (shown.value != held.token) {
@@ -105,7 +105,7 @@ class LockClient final : public ContestClient {
     }
   }
 
-  /// Deletes it if it is its own.
+  /// Releases the lock only if it still holds this client's token.
   void give_back_watched(const Held& held) {
     get(held.contest, 0, [this, held](const Call& call, const Shown& shown) {
       held_.reset();

@@ -1,4 +1,4 @@
-// Which keys clients contend for, how, and what fails meanwhile.
+// Chooses the keys, clients and faults of the contention workloads.
 #include <algorithm>
 #include <array>
 
@@ -12,7 +12,7 @@ namespace kindred::sim {
 
 namespace {
 
-/// No node, link or device fails or is slow: each request has to succeed, and at once.
+/// Removes all faults and long delays, so that every request must succeed promptly.
 void calm(Plan& plan) {
   plan.founding = Founding::kTogether;
   plan.slow_chance = 0;
@@ -58,7 +58,7 @@ void add(Plan& plan, Contest::Kind kind, uint32_t keys, Prng& prng) {
                    type == kTypeString ? KeyClass::kContested : KeyClass::kElements);
 }
 
-/// Of a plan with contests alone.
+/// Adds key migrations. The plan must have only contention workloads.
 void add_regroupings(Plan& plan) {
   plan.places = 3;
   plan.copies_change_every_ms = 0;
@@ -79,7 +79,7 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
     plan.rules.clear();
     plan.clients = 0;
   }
-  // A flush comes to one node after the other, and deletes what some count on meanwhile.
+  // A flush reaches the nodes one by one, and would delete data that the checkers rely on.
   plan.flush_every_ms = 0;
   plan.stores_in_groups = prng.one_in(2);
   bool may_regroup = plan.clients == 0 && !plan.is_calmed;
@@ -102,8 +102,8 @@ void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds) {
       continue;
     }
     for (uint64_t count = prng.between(1, 2); count != 0; --count) {
-      // Where quorums are sloppy, both sides of a cut may set and delete.
-      // A SET with W below a majority is not ordered with the increments either.
+      // With sloppy quorums, both sides of a network partition may set and delete the key. A SET
+      // with W below a majority is not ordered with the increments either.
       const bool is_plain = kind == Contest::Kind::kResetCounter &&
                             (plan.quorum.is_sloppy || 2U * plan.quorum.write <= plan.replicas);
       add(plan, is_plain ? Contest::Kind::kCounter : kind, 1, prng);

@@ -1,5 +1,5 @@
-// Clients that share queues of jobs: lists, sets, sorted sets and streams. Where a contest has
-// several lists, jobs are moved from the first to another one, and taken from there.
+// The `queues` and `moves` workloads: clients share job queues held in lists, sets, sorted sets or
+// streams. If there are several lists, jobs are moved from the first to another and popped there.
 #include <string>
 #include <utility>
 #include <vector>
@@ -37,7 +37,7 @@ class QueueClient final : public ContestClient {
     }
   }
 
-  /// RPUSH, SADD, ZADD with the time as score, XADD.
+  /// Builds the request that enqueues jobs: RPUSH, SADD, XADD, or ZADD with the time as score.
   Request adding(size_t contest, const Jobs& jobs) const {
     const std::string score = score_bytes(static_cast<double>(cluster_.queue().now_us()));
     ItemWriter fields;
@@ -70,7 +70,7 @@ class QueueClient final : public ContestClient {
     });
   }
 
-  /// LPOP, SPOP, ZPOPMIN, XREADGROUP.
+  /// Builds the request that dequeues jobs: LPOP, SPOP, ZPOPMIN or XREADGROUP.
   Request taking(size_t contest, uint32_t key, int64_t count) {
     SortedRange lowest;
     lowest.last = count - 1;
@@ -117,7 +117,8 @@ class QueueClient final : public ContestClient {
         });
   }
 
-  /// XGROUP CREATE until it has read something; then XTRIM of what the group has read.
+  /// Sends XGROUP CREATE until this client has read an entry. After that, trims the entries that
+  /// the group has read.
   void tend_stream(size_t contest) {
     const StreamTrim trim{.by = StreamTrim::By::kId, .id = read_up_to_[contest]};
     ask(contest,
@@ -130,7 +131,7 @@ class QueueClient final : public ContestClient {
         nothing);
   }
 
-  /// LMOVE, as a command or in a script. Whatever comes of it, the job is in one list.
+  /// Runs the equivalent of LMOVE. Whatever the outcome, the job must be in exactly one list.
   void move(size_t contest, uint32_t to) {
     const auto push_popped = [this, contest, to](const std::vector<Outcome>& earlier,
                                                  Operation* operation) {
@@ -168,7 +169,7 @@ class QueueClient final : public ContestClient {
   static void nothing(const Call&, const Reply&) {}
 
   uint32_t count_ = 0;
-  std::map<size_t, StreamId> read_up_to_;  // by contest
+  std::map<size_t, StreamId> read_up_to_;  // The last stream id read in each workload.
 };
 
 }  // namespace

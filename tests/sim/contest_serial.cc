@@ -278,7 +278,7 @@ class SerialClient final : public ContestClient {
     }
     if (cluster_.trace().on()) {
       cluster_.trace().add(now_us(),
-                           "contest " + std::to_string(contest_) + " sends " + describe(sent));
+                           "workload " + std::to_string(contest_) + " sends " + describe(sent));
     }
     const uint32_t write = request.write;
     cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
@@ -338,7 +338,7 @@ class SerialClient final : public ContestClient {
              " " + text(reply.outcome.dot);
     };
     if (cluster_.trace().on()) {
-      cluster_.trace().add(now_us(), "contest " + std::to_string(contest_) + " ends " + line());
+      cluster_.trace().add(now_us(), "workload " + std::to_string(contest_) + " ends " + line());
     }
     if (cluster_.plan().is_calmed && (!ended.is_known() || !reply.outcome.strict)) {
       cluster_.oracle().fail("an error or a fallback without any fault: " + line());
@@ -354,7 +354,7 @@ class SerialClient final : public ContestClient {
   uint64_t pipeline_ = 0;
   uint64_t unanswered_ = 0;
   uint64_t answered_us_ = 0;
-  bool shares_turn_ = false;  // of the next request
+  bool shares_turn_ = false;  // The value of `Request::shares_turn` for the next request.
 
   Await wait_;
   uint32_t waits_ = 0;  // numbers the waits, so that late wakes and timeouts are ignored

@@ -1,4 +1,4 @@
-// Clients that pay in, and move what is there from one account to another: all keys of one
+// The `transactions` and `scripts` workloads: deposits and transfers between accounts in one
 // partition.
 #include <utility>
 
@@ -57,13 +57,13 @@ class TransferClient final : public ContestClient {
     return step;
   }
 
-  /// MULTI, INCRBY, INCRBY, EXEC.
+  /// Transfers 1 with two INCRBYs in a transaction.
   void move(size_t contest, uint32_t from, uint32_t to) {
     ask(contest, procedure({{increment(contest, from, -1), increment(contest, to, 1)}}),
         {adding(from, -1), adding(to, 1)}, told, nothing);
   }
 
-  /// WATCH, GET, GET, MULTI, SET, SET, EXEC.
+  /// Transfers 1 optimistically: WATCH, GET, GET, MULTI, SET, SET, EXEC.
   void move_watched(size_t contest, uint32_t from, uint32_t to) {
     get(contest, from, [=, this](const Call&, const Shown& first) {
       get(contest, to, [=, this](const Call&, const Shown& second) {
@@ -104,7 +104,7 @@ class TransferClient final : public ContestClient {
     ask(contest, procedure(program), {read, adding(from, -2), adding(to, 2)}, told, nothing);
   }
 
-  /// MULTI, GET of all, EXEC.
+  /// Reads all accounts in one transaction and checks their sum.
   void look(size_t contest) {
     Program program;
     std::vector<Effect> effects;
@@ -120,7 +120,7 @@ class TransferClient final : public ContestClient {
         });
   }
 
-  /// What EXEC told of each command; false where a watched key had changed.
+  /// Copies the result of each command into `call`. Returns false if the transaction aborted.
   static bool told(Call& call, const Reply& reply) {
     const std::vector<Outcome> outcomes = step_outcomes(reply.outcome);
     if (!reply.outcome.applied) {

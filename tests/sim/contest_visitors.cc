@@ -14,7 +14,7 @@ class VisitorClient final : public ContestClient {
  private:
   void act(size_t contest) override {
     if (!prng_.one_in(10)) {
-      return think();  // each request goes through all registers
+      return think();  // Requests are kept rare, because each one visits all registers.
     }
     const std::string visitor = std::to_string(prng_.next());
     ask(contest,

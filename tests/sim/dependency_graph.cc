@@ -17,7 +17,8 @@ void DependencyGraph::add_edge(uint32_t from, uint32_t to) {
 }
 
 std::vector<uint32_t> DependencyGraph::find_cycle() const {
-  std::vector<uint32_t> followed(successors_.size());  // the number of edges, by vertex
+  // The number of edges already followed from each vertex.
+  std::vector<uint32_t> followed(successors_.size());
   std::vector<bool> is_on_path(successors_.size());
   for (uint32_t root = 0; root < successors_.size(); ++root) {
     for (std::vector<uint32_t> path = {root}; !path.empty();) {

@@ -17,12 +17,13 @@
 
 namespace kindred::sim {
 
-/// A record with what its copy had met and the versions that it shows.
+/// A stored record. For the oracle, it also lists the writes that the replica has seen and the
+/// versions that it holds.
 struct KeptRecord {
   std::string bytes;
   Knowledge met;
   Knowledge shown;
-  SharedEntry entry = nullptr;                               // of a log record
+  SharedEntry entry = nullptr;  // Set only for log records.
   std::vector<std::pair<uint32_t, Knowledge>> effects = {};  // the events in `entry`, by key
 
   bool logs(uint32_t key, uint32_t dot) const {
@@ -40,29 +41,30 @@ struct PendingStore {
   KeptRecord record;
 };
 
-/// One key at one node's engine: a copy or a hint.
+/// One record in a node's engine, such as a replica of a key or a hint.
 struct DiskKey {
-  KeptRecord visible;  // what loads show
-  KeptRecord logged;   // what a crash of the process leaves
+  KeptRecord visible;  // The record that loads return.
+  KeptRecord logged;  // The record that survives a process crash.
   std::deque<PendingStore> pending;
   bool is_damaged = false;
 };
 
-/// The small files in a node's directory, each replaced as a whole and synced.
+/// The small files in a node's data directory. Each is replaced atomically and synced.
 struct NodeFiles {
-  std::string record;               // the node record; empty: none
-  std::deque<std::string> pending;  // records on their way there
+  std::string record;  // The node record, or empty if there is none.
+  std::deque<std::string> pending;  // Node records that are not synced yet.
   std::optional<BootRecord> boot;
 };
 
-/// A directory as it was copied away.
+/// A backup of a data directory.
 struct Backup {
   std::vector<KeptRecord> keys;
   std::string record;
 };
 
-/// What one node keeps over a crash: its files, a record a key and a hint, a log of which the end
-/// may not be synced. A record's place is the key's number; hints get places behind as they come.
+/// A node's persistent state: its files, its records and a write-ahead log whose tail may be
+/// unsynced. Records are addressed by an index, `place`. A key's index is its number, and hints get
+/// higher indexes as they appear.
 class Disk {
  public:
   explicit Disk(size_t keys) : copies_(keys), keys_(keys), synced_(keys) {}
@@ -70,7 +72,7 @@ class Disk {
   NodeFiles files;
 
   DiskKey& at(uint32_t place) { return keys_[place]; }
-  /// What a crash of the machine leaves at least.
+  /// Returns the record that is sure to survive a machine crash.
   const KeptRecord& synced(uint32_t place) const { return synced_[place]; }
   size_t size() const { return keys_.size(); }
   uint32_t place_of(uint32_t key, NodeId hint_for) {
@@ -89,7 +91,7 @@ class Disk {
   uint32_t key_of(uint32_t place) const {
     return place < copies_ ? place : hints_[place - copies_].first;
   }
-  /// Round marks and log records have places like hints, under key numbers that no client's key
+  /// Reap round marks and log records are indexed like hints, under key numbers that no client key
   /// has.
   uint32_t place_of_internal(const KeyRef& key) {
     const auto [known, is_new] = internal_places_.try_emplace({key.hint_for, key.slot, key.hash});
@@ -112,8 +114,8 @@ class Disk {
     keys_[key].logged = record;
     unsynced_.push_back({key, record});
   }
-  /// What loads show is logged at once, if it was on its way. Its stores are answered in their
-  /// time.
+  /// Logs the visible record immediately if stores are pending. Those stores still complete at
+  /// their scheduled times.
   void log_now(uint32_t place) {
     DiskKey& key = keys_[place];
     for (PendingStore& store : key.pending) {
@@ -132,7 +134,7 @@ class Disk {
   bool is_synced() const { return unsynced_.empty(); }
 
   void erase_all() { restore_keys(std::vector<KeptRecord>(keys_.size())); }
-  /// An orderly stop: all that loads show is synced.
+  /// Simulates a clean shutdown by logging and syncing all visible records.
   void log_all() {
     for (uint32_t key = 0; key < keys_.size(); ++key) {
       if (!keys_[key].pending.empty()) {
@@ -142,14 +144,14 @@ class Disk {
     }
     sync();
   }
-  /// The process is gone: what was not logged is too.
+  /// Simulates a process crash, which loses everything that was not logged.
   void lose_memory() {
     for (DiskKey& key : keys_) {
       key.pending.clear();
       key.visible = key.logged;
     }
   }
-  /// The machine is gone: of the unsynced log the first `kept_part` per cent stay.
+  /// Simulates a machine crash, which keeps only the first `kept_percent` of the unsynced log.
   void lose_unsynced(uint64_t kept_percent) {
     unsynced_.resize(unsynced_.size() * kept_percent / 100);
     sync();
@@ -164,7 +166,7 @@ class Disk {
     copy.record = files.record;
     return copy;
   }
-  /// The file that tells how the last run ended is not put back: the copies start filling.
+  /// Restores a backup without the boot record, so the replicas bootstrap at the next start.
   void restore(const Backup& backup) {
     files = NodeFiles{backup.record, {}, std::nullopt};
     restore_keys(backup.keys);
@@ -189,7 +191,7 @@ class Disk {
     KeptRecord record;
   };
   size_t copies_;
-  std::vector<std::pair<uint32_t, NodeId>> hints_;  // key and target, by place
+  std::vector<std::pair<uint32_t, NodeId>> hints_;  // The key and target node of each hint.
   std::map<std::tuple<NodeId, uint16_t, uint64_t>, uint32_t> internal_places_;
   std::vector<KeyRef> internal_keys_;
   std::deque<DiskKey> keys_;

@@ -1,4 +1,4 @@
-// The end of a run: faults are over, the cluster must settle, and then everything is judged.
+// The final phase of a run: faults stop, the cluster must settle, and its state is checked.
 #include <algorithm>
 #include <optional>
 
@@ -12,9 +12,9 @@ namespace kindred::sim {
 
 namespace {
 
-/// Late messages, restarts and timeouts are all over by then.
+/// All delayed messages, restarts and timeouts finish within this time after the faults stop.
 constexpr uint64_t kQuietUs = 6'000'000;
-/// Then all nodes see each other and hold the same document.
+/// The additional time in which all nodes must see each other and agree on the configuration.
 constexpr uint64_t kAgreeUs = 4'000'000;
 constexpr uint64_t kSettleUs = 60'000'000;
 
@@ -41,13 +41,13 @@ std::string SimCluster::what_is_unsettled() {
   for (SimNode* node : members()) {
     why += " node " + std::to_string(node->number());
     if (!node->is_ready()) {
-      why += node->is_up() ? " no member" : " down";
+      why += node->is_up() ? " not a member" : " down";
       continue;
     }
     why += std::string(node->sees_all_up() ? "" : " misses members") +
-           (node->all_whole() ? "" : " filling") + (node->idle() ? "" : " busy") +
+           (node->all_whole() ? "" : " bootstrapping") + (node->idle() ? "" : " busy") +
            (node->has_vote() ? "" : " without vote") +
-           (document == nullptr || *node->document() == *document ? "" : " other document");
+           (document == nullptr || *node->document() == *document ? "" : " different configuration");
   }
   if (document != nullptr) {
     why += "; " + std::to_string(document->members.size()) + " members, " +
@@ -58,7 +58,7 @@ std::string SimCluster::what_is_unsettled() {
   return why + operator_.what_is_open();
 }
 
-/// Faults end, nodes come back, copies fill, what is under way ends.
+/// Stops the faults and waits for restarts, bootstraps and running requests to finish.
 void SimCluster::heal() {
   is_healing_ = true;
   network_.heal();
@@ -116,9 +116,9 @@ void SimCluster::read_everywhere(uint32_t key) {
   }
 }
 
-/// Anti-entropy alone makes copies equal: each round every pair of owners compares once. What an
-/// owner could not drop as a reap round was agreed, its disk being full, goes with the next one.
-/// Reap rounds go on, and what was on its way as one pruned a context is met once more.
+/// Checks that anti-entropy alone makes the replicas equal. In each round, every pair of replicas
+/// is compared once. One more reap round removes what a replica could not drop while its disk was
+/// full. Extra rounds are allowed because a write in flight can restore a pruned context.
 void SimCluster::exchange_everywhere() {
   constexpr int kRoundsMin = 3;
   constexpr int kRoundsMax = 6;
@@ -140,10 +140,10 @@ void SimCluster::exchange_everywhere() {
     }
   }
   if (!has_settled() && !oracle_.failed()) {
-    oracle_.fail("exchanges don't end:" + what_is_unsettled());
+    oracle_.fail("anti-entropy does not finish:" + what_is_unsettled());
   }
   if (const size_t key = different_key(*document); key != key_refs_.size() && !oracle_.failed()) {
-    oracle_.fail("replicas of key " + std::to_string(key) + " differ after exchanges");
+    oracle_.fail("replicas of key " + std::to_string(key) + " differ after anti-entropy");
   }
 }
 
@@ -157,11 +157,11 @@ void SimCluster::converge() {
       read_everywhere(key);
     }
   }
-  // Values with a time to live are over by any node's clock.
+  // Wait until short-lived values have expired by every node's clock.
   run_until_us(queue_.now_us() + 20'000'000);
 }
 
-/// What is dead, and nobody writes to any more, leaves all copies, and what it took is free.
+/// Runs reap rounds and checks that no replica keeps a tombstone or an expired key.
 void SimCluster::reap_everywhere() {
   if (plan_.reap_every_ms == 0) {
     return;
@@ -175,8 +175,9 @@ void SimCluster::reap_everywhere() {
     const uint64_t until_us = queue_.now_us() + kSettleUs;
     while (!oracle_.failed() && !has_settled() && queue_.run_one(until_us)) {
     }
-    run_until_us(queue_.now_us() + 2'000'000);  // commits on their way
-    // One that was kept over a crash, between mark and drop, spreads first.
+    run_until_us(queue_.now_us() + 2'000'000);  // Wait for commit messages in flight.
+    // A tombstone survives if its node crashed between marking and dropping it. Read repair must
+    // spread it before it can be reaped again.
     for (uint32_t key = 0; key < key_refs_.size() && round == 0 && !oracle_.failed(); ++key) {
       read_everywhere(key);
     }
@@ -195,7 +196,7 @@ void SimCluster::reap_everywhere() {
   }
 }
 
-/// A SCAN at each node shows the keys that have a living version, and no others.
+/// Checks that a SCAN at each node returns exactly the keys that have a live version.
 void SimCluster::scan_everywhere(const ClusterDocument& document) {
   for (SimNode* node : members()) {
     std::vector<bool> seen(key_refs_.size());
@@ -235,7 +236,7 @@ void SimCluster::scan_everywhere(const ClusterDocument& document) {
   }
 }
 
-/// The first key whose replicas differ; as many as there are: none.
+/// Returns the first key whose replicas differ, or the number of keys if all agree.
 size_t SimCluster::different_key(const ClusterDocument& document) {
   for (uint32_t key = 0; key < key_refs_.size(); ++key) {
     std::optional<State> first;
@@ -267,7 +268,7 @@ void SimCluster::check_key(uint32_t key, const ClusterDocument& document) {
     if (!decode_record(key_refs_[key], record.bytes, &other)) {
       return oracle_.fail("a record can't be read");
     }
-    // What a flush made dead may still lie in one engine and not in another.
+    // Flushed versions may have been erased from some engines and not yet from others.
     apply_flush(other, document.flush_stamp);
     if (!is_first && !(other == state)) {
       return oracle_.fail("replicas of key " + std::to_string(key) + " differ after healing");
@@ -279,7 +280,7 @@ void SimCluster::check_key(uint32_t key, const ClusterDocument& document) {
   contest_judge_.found(key, place_by(document), state);
 }
 
-/// No member keeps what it does not own.
+/// Checks that no member stores keys of a partition that it does not own.
 void SimCluster::check_unowned(const ClusterDocument& document) {
   for (SimNode* node : members()) {
     for (uint32_t key = 0; key < key_refs_.size(); ++key) {
@@ -334,7 +335,7 @@ void SimCluster::check_logs() {
   }
 }
 
-/// All are where they belong, and none is left in an engine.
+/// Checks that no hint is pending or left in an engine.
 void SimCluster::check_hints() {
   for (SimNode* node : members()) {
     uint64_t pending = 0;
@@ -353,7 +354,7 @@ void SimCluster::check_hints() {
   }
 }
 
-/// DBSIZE's counters against what the engines hold.
+/// Checks the key counters behind DBSIZE against the stored keys.
 void SimCluster::check_counts(const ClusterDocument& document) {
   for (SimNode* node : members()) {
     uint64_t counted = 0;
@@ -377,7 +378,7 @@ void SimCluster::check_counts(const ClusterDocument& document) {
   }
 }
 
-/// Merkle trees against what the engines hold.
+/// Checks the Merkle trees against the stored keys.
 void SimCluster::check_trees(const ClusterDocument& document) {
   for (SimNode* node : members()) {
     for (uint32_t p = 0; p < document.ring.partition_count() && !oracle_.failed(); ++p) {

@@ -7,7 +7,8 @@
 
 namespace kindred::sim {
 
-/// Virtual time: what is to happen, in order of time, then of being asked for.
+/// The virtual clock and its scheduled events. Events with equal times run in the order in which
+/// they were scheduled.
 class EventQueue {
  public:
   uint64_t now_us() const { return now_us_; }
@@ -28,7 +29,8 @@ class EventQueue {
     at(now_us_ + delay_us, std::move(action));
   }
 
-  /// Runs the next event if it is due by `until_us`; false (time moves there) where none is.
+  /// Runs the next event if it is due by `until_us`. Otherwise advances the clock to `until_us` and
+  /// returns false.
   bool run_one(uint64_t until_us) {
     if (heap_.empty() || heap_.top().time_us > until_us) {
       now_us_ = until_us;

@@ -9,7 +9,7 @@ namespace kindred::sim {
 namespace {
 
 constexpr uint64_t kSecondUs = 1'000'000;
-/// The address of a seed that never is there.
+/// The number of a seed node that does not exist.
 constexpr Number kNobody = kNodesMax;
 
 }  // namespace
@@ -54,14 +54,14 @@ void Faults::start_later(SimNode& node, uint64_t delay_us) {
   });
 }
 
-/// No cluster was founded, as one seed is nobody's: the operator takes it out and starts the node
-/// again.
+/// An unreachable seed must have prevented cluster formation. Removes that seed and restarts the
+/// node, as an operator would.
 void Faults::mend_seeds() {
   cluster_.probes().add("seed_mended");
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     SimNode& node = cluster_.node(number);
     if (node.document() != nullptr) {
-      cluster_.oracle().fail("a cluster was founded though a seed was never heard");
+      cluster_.oracle().fail("a cluster formed although a seed node was unreachable");
     }
     std::vector<Address> seeds = node.seeds();
     const auto dropped = std::remove(seeds.begin(), seeds.end(), SimNode::address_of(kNobody));
@@ -77,13 +77,13 @@ void Faults::mend_seeds() {
   }
 }
 
-/// While no member has anything to lose: a node dies, perhaps with its directory.
+/// Crashes a node that is not yet a member, and sometimes wipes its data directory.
 void Faults::disturb_founding() {
   SimNode& node = any_node();
   if (!node.is_up() || node.document() != nullptr || cluster_.is_healing()) {
     return;
   }
-  // Where the ring is to change, a majority of the directories that founded must be there later.
+  // Later ring changes need a majority of the initial members to keep their data directories.
   const bool may_lose = cluster_.plan().ring_change_every_ms == 0 || !has_lost_founder_;
   const bool loses = cluster_.prng(Chance::kFaults).one_in(2) && may_lose;
   has_lost_founder_ = has_lost_founder_ || loses;
@@ -91,7 +91,7 @@ void Faults::disturb_founding() {
   node.stop(false);
   if (loses) {
     node.disk().wipe();
-    node.is_lossy = true;  // it may be a member for the others
+    node.is_lossy = true;  // The other nodes may already count it as a member.
   }
   start_later(node, cluster_.prng(Chance::kFaults).below(2 * kSecondUs));
 }
@@ -158,7 +158,7 @@ void Faults::cut() {
   }
   if (cluster_.trace().on()) {
     cluster_.trace().add(cluster_.queue().now_us(),
-                         "cut: node " + std::to_string(one) +
+                         "network partition: node " + std::to_string(one) +
                              (from_all ? " from all" : " from " + std::to_string(other)) +
                              (both_ways ? "" : ", one way"));
   }
@@ -169,7 +169,7 @@ void Faults::cut() {
       cluster_.network().set_cut(to, one, false);
     }
     if (cluster_.trace().on()) {
-      cluster_.trace().add(cluster_.queue().now_us(), "cut ends: node " + std::to_string(one));
+      cluster_.trace().add(cluster_.queue().now_us(), "network partition ends: node " + std::to_string(one));
     }
   });
 }
@@ -178,12 +178,12 @@ void Faults::restart_later(SimNode& node) {
   start_later(node, cluster_.prng(Chance::kFaults).between(20'000, 3'000'000));
 }
 
-/// `forgets`: what it acknowledged may be gone.
+/// `forgets` means that the node may lose acknowledged writes.
 void Faults::end_process(SimNode& node, bool with_machine, bool forgets) {
   if (forgets && node.document() != nullptr) {
-    cluster_.note_loss(node);  // else it held nothing, or has lost it before
+    cluster_.note_loss(node);  // A node without a configuration has no data to lose.
   }
-  // A copy that was not whole is not made whole by a crash.
+  // A replica that crashes while bootstrapping is still incomplete afterwards.
   node.is_lossy = node.is_lossy || (node.document() != nullptr && (forgets || !node.all_whole()));
   node.stop(with_machine);
 }
@@ -205,7 +205,8 @@ bool Faults::loss_allowed() {
   if (cluster_.plan().quorum.write < 2) {
     return false;
   }
-  // Of W nodes some may be fallbacks: a copy that is whole again need not hold all that they do.
+  // A sloppy quorum can include fallback nodes, so a bootstrapped replica may still lack writes
+  // that exist only as hints.
   if (cluster_.plan().quorum.is_sloppy && cluster_.has_lost()) {
     return false;
   }
@@ -218,7 +219,8 @@ bool Faults::loss_allowed() {
   return !cluster_.plan().changes_document() || vote_spared();
 }
 
-/// Who changes the ring needs a majority: all members have their votes, and enough would be left.
+/// Returns true if every member can vote and a majority would remain after losing one. Ring changes
+/// need that majority.
 bool Faults::vote_spared() {
   if (cluster_.ring_operator().expects_late_join()) {
     return false;
@@ -235,7 +237,8 @@ bool Faults::vote_spared() {
   return members == 0 || 2 * (members - 1) > members;
 }
 
-/// One that waits to be a member may be made one with a directory that it had not stored yet.
+/// A joining node can be admitted before it has stored its directory id, so crashing it may cost a
+/// vote.
 bool Faults::may_crash(const SimNode& node) {
   return node.is_up() && (!cluster_.plan().changes_document() ||
                           cluster_.ring_operator().is_member(node.number()) || vote_spared());
@@ -287,7 +290,7 @@ void Faults::crash_machine() {
   restart_later(node);
 }
 
-/// A directory is wiped or an older copy of it put back, or a record rots.
+/// Destroys data by wiping a directory, restoring an old backup or corrupting a record.
 void Faults::lose() {
   SimNode& node = any_node();
   if (!node.is_up() || !loss_allowed()) {
@@ -317,7 +320,7 @@ void Faults::damage_record(SimNode& node) {
   };
   cluster_.note_loss_of(node, host_of_key().key_at(key).partition);
   node.is_lossy = true;
-  // Found by a read, or at the latest by a check of the whole engine.
+  // If no read finds the corruption first, a simulated scrub of the engine reports it.
   node.later(2'000'000, [&node, key, host_of_key] {
     if (node.disk().at(key).is_damaged) {
       ShardHost& host = host_of_key();
@@ -327,7 +330,7 @@ void Faults::damage_record(SimNode& node) {
   });
 }
 
-/// A device takes no writes for a while; what it held stays.
+/// Makes a disk reject writes for a while, without losing data.
 void Faults::break_disk() {
   SimNode& node = any_node();
   Prng& prng = cluster_.prng(Chance::kFaults);
@@ -341,7 +344,7 @@ void Faults::break_disk() {
 
 void Faults::restore_later(SimNode& node) {
   if (node.document() == nullptr) {
-    return;  // a backup that is worth its name is of a member
+    return;  // Only members are backed up.
   }
   const Backup old = node.disk().backup();
   cluster_.queue().after(
@@ -365,7 +368,7 @@ void Faults::restore_later(SimNode& node) {
 void Faults::wipe(SimNode& node) {
   cluster_.probes().add("wiped");
   end_process(node, false, true);
-  // One that waits to join may be made a member with the directory that it had.
+  // A joining node may still be admitted with the id of the wiped directory.
   node.is_lossy = node.is_lossy || cluster_.plan().ring_change_every_ms != 0;
   node.disk().wipe();
   node.directory_lost_us = cluster_.queue().now_us();
@@ -390,8 +393,7 @@ void Faults::stand_still(SimNode& node, uint64_t length_us) {
   cluster_.membership_judge().fault_of(node.number());
 }
 
-/// As SIGSTOP: a node that is in the middle of things stands still for long, and then goes on as if
-/// nothing were.
+/// Freezes a running node for a long time and then resumes it, like SIGSTOP and SIGCONT.
 void Faults::hang() {
   SimNode& node = any_node();
   if (!node.is_ready() || node.paused_until_us > cluster_.queue().now_us()) {
@@ -405,7 +407,7 @@ void Faults::hang() {
   stand_still(node, Plan::kHangUs);
 }
 
-/// A link breaks without cause: its owner takes the other for down.
+/// Resets a connection, so that one node wrongly considers the other down.
 void Faults::doubt() {
   SimNode& node = any_node();
   SimNode& other = any_node();
@@ -447,7 +449,7 @@ void Faults::flush() {
     cluster_.probes().add("flush");
     const Stamp installed = node.document()->flush_stamp;
     if (installed <= before) {
-      cluster_.oracle().fail("a flush was acknowledged that its coordinator does not have");
+      cluster_.oracle().fail("a flush was acknowledged before its coordinator installed it");
     }
     cluster_.oracle().flush_done(flush, installed, saw_all, cluster_.queue().now_us());
   });

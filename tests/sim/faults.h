@@ -7,18 +7,19 @@ namespace kindred::sim {
 class SimCluster;
 class SimNode;
 
-/// What goes wrong in a run, as its plan says, and when the nodes start.
+/// Starts the nodes and injects the faults that the plan specifies.
 class Faults {
  public:
   explicit Faults(SimCluster& cluster) : cluster_(cluster) {}
 
-  /// The nodes start for the first time.
+  /// Schedules the first start of each node.
   void start_nodes();
   void schedule();
-  /// Whether a copy may lose what it acknowledged: the design bears one such copy at a time.
+  /// Returns true if a fault may now destroy acknowledged data. The design tolerates that on one
+  /// replica at a time.
   bool loss_allowed();
   bool vote_spared();
-  /// Nodes whose copies are all whole again have nothing lost.
+  /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
   void refresh_loss();
 
  private:

@@ -46,7 +46,7 @@ def search(options, bug, known_seed, clients):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("simulator", help="a kindred-sim with the planted bugs compiled in")
-    parser.add_argument("bugs", nargs="*", help="default: all that have a seed")
+    parser.add_argument("bugs", nargs="*", help="bugs to refresh (default: all that have a seed)")
     parser.add_argument("--seconds-per-bug", type=float, default=30)
     parser.add_argument("--first-seed", type=int, default=1)
     options = parser.parse_args()

@@ -41,7 +41,8 @@ class DotSet {
   std::vector<uint64_t> words_;
 };
 
-/// What somebody has really met, followed from hand to hand beside the bytes. Null: nothing.
+/// The writes that a replica or client has really seen. The simulator passes this set along with
+/// each message and record, independently of the product's contexts. Null is the empty set.
 using Knowledge = std::shared_ptr<const DotSet>;
 
 inline bool knows(const Knowledge& knowledge, uint32_t number) {

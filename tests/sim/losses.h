@@ -7,8 +7,8 @@
 
 namespace kindred::sim {
 
-/// Whose contents a node's copies have lost, by partition, until all are whole again: not those
-/// that are filled again though nothing is gone.
+/// Tracks the partitions in which a node has lost data, until all its replicas are fully
+/// bootstrapped again. A replica that bootstraps only as a precaution is not listed.
 class Losses {
  public:
   void note_all() { has_lost_all_ = true; }
@@ -19,8 +19,7 @@ class Losses {
   }
   bool concern(uint16_t partition) const { return has_lost_all_ || lost_.contains(partition); }
 
-  /// The node goes by a document with these: keys of a copy that lost something may be of another
-  /// one now.
+  /// Extends the losses to partitions that a new configuration has split off an affected one.
   void split(const KeyPartitions& partitions) {
     for (; known_ < partitions.count(); ++known_) {
       const uint32_t layer = partitions.layer_of_partition(known_);
@@ -33,7 +32,7 @@ class Losses {
  private:
   bool has_lost_all_ = false;
   std::set<uint16_t> lost_;
-  uint32_t known_ = 0;  // partitions of the last document
+  uint32_t known_ = 0;  // The number of partitions in the last configuration.
 };
 
 }  // namespace kindred::sim

@@ -34,25 +34,25 @@ struct Options {
   std::string bug_seeds = KINDRED_BUG_SEEDS;
   bool keeps_going = false;
   bool runs_twice = false;
-  std::string resume;  // the file that a run's progress is kept in
+  std::string resume;  // The file that records the progress of the run.
 };
 
 constexpr const char* kUsage =
     "kindred-sim runs whole clusters under faults, one for each seed (docs/design/simulator.md).\n"
-    "  --seeds 100 --first-seed 1  which seeds\n"
-    "  --seconds 30                of simulated time for each\n"
-    "  --clients KIND[,...]        clients that contend for few keys, such as counters; or all\n"
-    "  --ring-changes              nodes join and leave in each seed, not in every fourth\n"
-    "  --peaceful                  only the seeds in which nothing fails\n"
-    "  --keep-going                list the seeds that fail, and go on\n"
-    "  --resume FILE               keep the progress there, and go on from it\n"
+    "  --seeds 100 --first-seed 1  the number of seeds, and the first one\n"
+    "  --seconds 30                simulated time per seed\n"
+    "  --clients KIND[,...]        contention workloads, such as counters, bank or all\n"
+    "  --ring-changes              change the ring in every seed (default: every fourth)\n"
+    "  --peaceful                  run only the seeds without faults\n"
+    "  --keep-going                list failing seeds instead of stopping at the first\n"
+    "  --resume FILE               save progress in FILE, and resume from it\n"
     "  --twice                     run each seed twice, and compare the runs\n"
     "  --verbose                   print the whole history of a seed that fails\n"
     "  --trace                     print each event as it happens, even if the run aborts\n"
-    "  --list-bugs                 the planted bugs\n"
+    "  --list-bugs                 list the planted bugs\n"
     "Only in the build with planted bugs:\n"
-    "  --bug NAME                  switch one on\n"
-    "  --replay-bug-bank           see that each is caught by its known seed\n";
+    "  --bug NAME                  enable one planted bug\n"
+    "  --replay-bug-bank           check that each bug is caught by its known seed\n";
 
 struct BugName {
   const char* name;
@@ -64,8 +64,8 @@ constexpr BugName kBugs[] = {
 #undef KINDRED_BUG_NAME
 };
 
-/// Switches one deliberate bug on, or all off (an empty name). False where there is no such bug, or
-/// none are compiled in.
+/// Enables one planted bug, or disables all if `name` is empty. Returns false if the bug is unknown
+/// or not compiled in.
 bool activate([[maybe_unused]] const std::string& name) {
 #ifdef KINDRED_BUG_BANK
   bug_bank::active = bug_bank::Bug::none;
@@ -86,12 +86,12 @@ bool activate([[maybe_unused]] const std::string& name) {
 #endif
 }
 
-/// --ring-changes: in each seed, not only in every fourth.
+/// Set by --ring-changes, which changes the ring in every seed instead of every fourth.
 bool with_ring_changes = false;
-/// --peaceful: no seeds but those in which nothing fails.
+/// Set by --peaceful, which runs only the seeds without faults.
 bool is_peaceful_only = false;
 
-/// --clients: those that contend, mostly instead of the others.
+/// The workloads chosen by --clients. In most seeds they replace the default clients.
 std::vector<Contest::Kind> contest_kinds;
 std::string contest_list;
 
@@ -111,7 +111,7 @@ constexpr std::pair<const char*, Contest::Kind> kContests[] = {
     {"bank", Contest::Kind::kBank},
 };
 
-/// Of a list that commas part; none of an empty one. False where a word names no clients.
+/// Selects the workloads in a comma-separated list. Returns false if a name is unknown.
 bool choose_contests(const std::string& list) {
   contest_kinds.clear();
   contest_list = list;
@@ -178,9 +178,9 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
   std::printf("seed %llu, commit %s\nplan:%s\nverdict: %s\n", static_cast<unsigned long long>(seed),
               KINDRED_COMMIT, describe(plan_of(seed, options.seconds)).c_str(), again.c_str());
   if (again != verdict) {
-    std::printf("NOT REPEATED: the second run of the seed ended otherwise\n");
+    std::printf("NOT DETERMINISTIC: a second run of the seed had a different result\n");
   }
-  std::printf("again: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s\n",
+  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s\n",
               static_cast<unsigned long long>(seed), options.seconds,
               with_ring_changes ? " --ring-changes" : "", contest_list.empty() ? "" : " --clients ",
               contest_list.c_str(), options.bug.empty() ? "" : " --bug ", options.bug.c_str());
@@ -207,13 +207,13 @@ int replay_bug_bank(const Options& options) {
     fields >> name;
     replayed.insert(name);
     if (!(fields >> seed)) {
-      std::printf("%-28s is a test's to catch\n", name.c_str());
+      std::printf("%-28s is caught by a test, not by a seed\n", name.c_str());
       continue;
     }
     std::string clients;
     fields >> clients;
     if (!choose_contests(clients)) {
-      std::printf("%-28s wants clients that there are not: %s\n", name.c_str(), clients.c_str());
+      std::printf("%-28s names an unknown workload: %s\n", name.c_str(), clients.c_str());
       ++failures;
       continue;
     }
@@ -234,9 +234,9 @@ int replay_bug_bank(const Options& options) {
                 (good ? with_bug : without).substr(0, 110).c_str());
     std::fflush(stdout);
   }
-  for (const BugName& bug : kBugs) {  // the file also has the bugs of scripts
+  for (const BugName& bug : kBugs) {  // The file also lists bugs planted in scripts.
     if (const std::string name(bug.name); !replayed.contains(name)) {
-      std::printf("%-28s HAS NO LINE\n", name.c_str());
+      std::printf("%-28s IS MISSING FROM bug_bank_seeds.txt\n", name.c_str());
       ++failures;
     }
   }
@@ -255,7 +255,7 @@ bool repeats(uint64_t seed, uint32_t seconds) {
   return hashes[0] == hashes[1];
 }
 
-/// Rare paths that a long run must have gone through: what never ran was not tested.
+/// Checks that a long run has exercised each of these rare code paths.
 bool check_probes(const Probes& probes, uint32_t seconds) {
   static constexpr const char* kMustRun[] = {"restamped",
                                              "fallback_coordinated",
@@ -336,12 +336,12 @@ void show_probes(const Probes& probes) {
   }
 }
 
-/// Says now and then how far a run has come.
+/// Prints the progress of a run every ten seconds.
 class ProgressLine {
  public:
   explicit ProgressLine(uint64_t seeds) : seeds_(seeds) {}
 
-  /// True where it was shown.
+  /// Returns true if a line was printed.
   bool show(uint64_t done) {
     ++done_here_;
     const auto now = std::chrono::steady_clock::now();
@@ -435,7 +435,7 @@ int main(int argc, char** argv) {
     const std::string name = argv[i];
     auto value = [&]() -> const char* {
       if (i + 1 >= argc) {
-        std::fprintf(stderr, "%s wants a value\n", name.c_str());
+        std::fprintf(stderr, "%s needs a value\n", name.c_str());
         std::exit(2);
       }
       return argv[++i];
@@ -472,7 +472,7 @@ int main(int argc, char** argv) {
         for (const auto& contest : sim::kContests) {
           names.append(contest.first).append(",");
         }
-        std::fprintf(stderr, "--clients wants some of %s or all\n", names.c_str());
+        std::fprintf(stderr, "--clients needs a comma-separated list from %s or all\n", names.c_str());
         return 2;
       }
     } else if (name == "--twice") {

@@ -22,7 +22,8 @@ void MembershipJudge::installed(Number number, const ClusterDocument* before,
     const bool is_new = before->find_peer_address(address) == nullptr &&
                         document.find_peer_address(address) != nullptr;
     if (is_new && !cluster_.node(other).is_up()) {
-      ++pairs_[number][other].faults;  // who died as it waited is taken for up at first
+      // A node that crashed while joining is considered up at first.
+      ++pairs_[number][other].faults;
     }
   }
   for (Number other = 1; other <= cluster_.node_count(); ++other) {
@@ -32,7 +33,7 @@ void MembershipJudge::installed(Number number, const ClusterDocument* before,
       continue;
     }
     if (!(document == *held)) {
-      cluster_.oracle().fail("two documents of epoch " + std::to_string(document.epoch) +
+      cluster_.oracle().fail("two configurations have epoch " + std::to_string(document.epoch) +
                              ": nodes " + std::to_string(number) + " and " + std::to_string(other) +
                              " differ");
     }
@@ -80,7 +81,7 @@ void MembershipJudge::watch_copies() {
     }
     for (uint32_t partition = 0; partition < document->ring.partition_count(); ++partition) {
       if (!may_hold(*document, static_cast<uint16_t>(partition))) {
-        return cluster_.oracle().fail("no owner holds partition " + std::to_string(partition) +
+        return cluster_.oracle().fail("no replica holds all of partition " + std::to_string(partition) +
                                       " in epoch " + std::to_string(document->epoch));
       }
     }
@@ -88,8 +89,8 @@ void MembershipJudge::watch_copies() {
   }
 }
 
-/// Whether one of those who serve the partition by this document holds all of it, or may: of those
-/// that are not there, or go by another document, nothing is said.
+/// Returns true if a serving replica holds all data of the partition. Nodes that are down or use
+/// another configuration cannot be inspected, and are assumed to hold it.
 bool MembershipJudge::may_hold(const ClusterDocument& document, uint16_t partition) {
   const auto owners = document.serving_owners(partition);
   return std::any_of(owners.begin(), owners.end(), [&](NodeId owner) {
@@ -97,12 +98,12 @@ bool MembershipJudge::may_hold(const ClusterDocument& document, uint16_t partiti
       SimNode& node = cluster_.node(number);
       if (node.id() == owner && node.is_ready() && node.document()->epoch == document.epoch) {
         if (node.shard_of_partition(partition).document_epoch() != document.epoch) {
-          return true;  // the shard has yet to hear of it
+          return true;  // The shard has not installed this configuration yet.
         }
         const CopyState state =
             node.shard_of_partition(partition).shard().copies().at(partition).state;
-        // Starts after a disk refused writes, or while copies were not whole, fill all copies,
-        // though nothing acknowledged is gone: several nodes may do so at once.
+        // A node that restarts after disk errors or during a bootstrap bootstraps all its replicas,
+        // although no acknowledged write is lost. Several nodes may do so at once.
         const bool lacks_nothing = !node.losses.concern(partition) && state == CopyState::kFilling;
         return state == CopyState::kWhole || lacks_nothing;
       }
@@ -111,15 +112,15 @@ bool MembershipJudge::may_hold(const ClusterDocument& document, uint16_t partiti
   });
 }
 
-/// A member is silent once three rounds' answers are missing, the third being late only: so two
-/// lost messages at least stand behind each change that no fault explains.
+/// A member is marked down after three missing replies, of which the third may only be late. Each
+/// detection that no fault explains therefore needs at least two lost messages.
 void MembershipJudge::check() {
   for (Number observer = 1; observer <= cluster_.node_count(); ++observer) {
     for (Number subject = 1; subject <= cluster_.node_count(); ++subject) {
       const Pair& pair = pairs_[observer][subject];
       if (pair.downs > pair.faults + pair.lost / 2) {
-        cluster_.oracle().fail("node " + std::to_string(observer) + " took node " +
-                               std::to_string(subject) + " for down " + std::to_string(pair.downs) +
+        cluster_.oracle().fail("node " + std::to_string(observer) + " marked node " +
+                               std::to_string(subject) + " as down " + std::to_string(pair.downs) +
                                " times, after " + std::to_string(pair.faults) + " faults and " +
                                std::to_string(pair.lost) + " lost messages");
       }

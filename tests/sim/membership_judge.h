@@ -13,32 +13,33 @@ namespace kindred::sim {
 
 class SimCluster;
 
-/// Judges what the nodes make of their cluster: that they never hold two documents of one
-/// (generation, epoch), and that down and up change no oftener than something went wrong;
-/// and that each partition always has an owner that serves and holds all of it.
+/// Checks three membership invariants. Configurations with the same generation and epoch are equal.
+/// Nodes are marked down no more often than faults explain. Every partition always has a serving
+/// replica that holds all its data.
 class MembershipJudge {
  public:
   explicit MembershipJudge(SimCluster& cluster) : cluster_(cluster) {}
 
-  /// `before`: what the node went by until now, null where it has just started.
+  /// Records that a node installed a configuration. `before` is its previous one, or null after a
+  /// start.
   void installed(Number number, const ClusterDocument* before, const ClusterDocument& document);
-  /// How many epochs any node was the first to go by since then.
+  /// Returns the number of new epochs that have been installed since `at_us`.
   uint64_t epochs_since(uint64_t at_us) const;
-  /// The process is new: it takes all others for down.
+  /// Records a process start. A new process considers all other nodes down.
   void started(Number number) { believed_up_[number].clear(); }
   void alive_changed(Number observer, Number subject, NodeId id, bool is_up);
 
-  /// Something happened that may make each of two nodes take the other for down once.
+  /// Records a fault that allows each of two nodes to mark the other down once.
   void fault(Number one, Number other);
-  /// The same of a node and all others.
+  /// Records a fault between one node and each of the others.
   void fault_of(Number number);
-  /// A membership message came late or not at all.
+  /// Records that a membership message was late or lost.
   void lost(Number from, Number to);
 
-  /// Looks at all copies, now and every second.
+  /// Checks the replicas of all partitions, now and then once a second.
   void watch_copies();
 
-  /// The end: judges the counts.
+  /// Compares the failure detections with the faults at the end of the run.
   void check();
 
  private:

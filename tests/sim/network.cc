@@ -12,7 +12,7 @@ namespace {
 constexpr uint64_t kFirstPauseUs = 50'000;
 constexpr uint64_t kPauseUsMax = 1'000'000;
 constexpr size_t kWaitingMax = 256;
-/// A membership message that takes longer may make a living member silent.
+/// A membership message that takes longer than this can make a live member seem unresponsive.
 constexpr uint64_t kLateUs = 100'000;
 
 }  // namespace
@@ -28,7 +28,7 @@ void Network::send(Number from, Number to, std::shared_ptr<const Parcel> parcel)
     case State::kUp:
       return transmit(from, to, parcel);
     case State::kPausing:
-      return;  // as the server does: what can't be sent is dropped
+      return;  // Like the server, drop frames while waiting to reconnect.
     case State::kUndialled:
       link.pause_us = kFirstPauseUs;
       dial(from, to);
@@ -55,7 +55,7 @@ void Network::try_to_connect(Number from, Number to, uint64_t version) {
   }
   SimNode& target = cluster_.node(to);
   if (cut_[from][to] || cut_[to][from] || !target.machine_is_up) {
-    // Nobody answers; the system tries again.
+    // The peer is unreachable, so TCP retries.
     cluster_.queue().after(cluster_.prng(Chance::kNetwork).between(300'000, 1'200'000),
                            [this, from, to, version] { try_to_connect(from, to, version); });
     return;
@@ -83,7 +83,7 @@ void Network::connected(Number from, Number to) {
     transmit(from, to, parcel);
   }
   if (links_[to][from].state == State::kPausing) {
-    dial(to, from);  // the other side is there: no use in waiting
+    dial(to, from);  // The peer is evidently up, so skip the backoff.
   }
 }
 
@@ -149,7 +149,7 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const Parce
       cluster_.membership_judge().lost(from, to);
     }
     if (is_dead && target.machine_is_up && !cut_[from][to] && !cut_[to][from]) {
-      break_later(from, to);  // the system there knows no such link
+      break_later(from, to);  // The peer's kernel resets the unknown connection.
     }
     return;
   }
@@ -164,7 +164,7 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const Parce
     if (parcel->is_membership && (delay > kLateUs || is_garbled)) {
       cluster_.membership_judge().lost(from, to);
     }
-    // A frame dies with the process that it was sent to, as its link does.
+    // The frame is lost if the target process ends before it arrives.
     target.later(delay, [this, from, to, parcel, is_garbled] {
       if (!cut_[from][to]) {
         arrive(from, to, *parcel, is_garbled);
@@ -188,7 +188,7 @@ void Network::arrive(Number from, Number to, const Parcel& parcel, bool is_garbl
   garbled.frame[bit / 8] = static_cast<char>(garbled.frame[bit / 8] ^ (1 << (bit % 8)));
   cluster_.probes().add("garbled");
   if (target.deliver(from, garbled)) {
-    cluster_.oracle().fail("a garbled frame was taken for a good one");
+    cluster_.oracle().fail("a corrupted frame was accepted");
   }
   cluster_.membership_judge().fault(from, to);
   reset_link(from, to);

@@ -15,36 +15,37 @@ namespace kindred::sim {
 
 class SimCluster;
 
-/// A simulated node's number, from 1. Node ids are the nodes' own business.
+/// A simulated node's number, starting at 1. It is unrelated to the `NodeId`.
 using Number = uint32_t;
 inline constexpr Number kNodesMax = 15;
 
-/// What travels beside a frame, for the oracle alone.
+/// Metadata for the oracle that accompanies a frame. The product never sees it.
 struct Ghost {
   Knowledge met;
-  std::vector<std::pair<uint32_t, Knowledge>> entries;  // of a range, by key
-  uint32_t write = UINT32_MAX;                          // a request that is passed on
+  /// The writes seen for each key of a range reply.
+  std::vector<std::pair<uint32_t, Knowledge>> entries;
+  uint32_t write = UINT32_MAX;  // The oracle's number for a forwarded write.
 };
 
-/// One frame under way.
+/// A frame in flight.
 struct Parcel {
-  NodeId sender = 0;  // as its link introduced itself
+  NodeId sender = 0;  // The id that the sender gave in the handshake.
   std::string frame;
   Ghost ghost;
   bool may_repeat = true;
   bool is_membership = false;
 };
 
-/// The nodes' links, as TCP makes them, over a network that delays, reorders, loses, repeats and
-/// garbles frames and may be cut. Each node dials one link to each node that it speaks to; a link
-/// dies with the process at its other end, and its owner hears of that at once where the machine
-/// lives, else when the machine is back. A cut breaks no link: nothing arrives.
+/// Simulates TCP connections over a network that delays, reorders, drops, duplicates and corrupts
+/// frames. Each node opens one connection to each peer. If the peer's process dies, the node
+/// notices immediately, but if its machine dies, only after the reboot. A network partition drops
+/// frames without closing connections.
 class Network {
  public:
   explicit Network(SimCluster& cluster) : cluster_(cluster) {}
 
   void send(Number from, Number to, std::shared_ptr<const Parcel> parcel);
-  /// The process is gone: its links are, and those to it break.
+  /// Closes the connections from and to a process that has ended.
   void process_ended(Number number, bool with_machine);
   void set_cut(Number from, Number to, bool is_cut) { cut_[from][to] = is_cut; }
   bool is_cut(Number from, Number to) const { return cut_[from][to]; }
@@ -53,7 +54,7 @@ class Network {
       return std::find(std::begin(row), std::end(row), true) != std::end(row);
     });
   }
-  /// A link breaks for no reason that the nodes could see.
+  /// Resets a connection between two healthy nodes.
   void reset_link(Number from, Number to);
   void heal() { cut_ = {}; }
 
@@ -61,8 +62,8 @@ class Network {
   enum class State : uint8_t { kUndialled, kDialling, kPausing, kUp };
   struct Link {
     State state = State::kUndialled;
-    uint64_t version = 0;  // grows with each change of state: timers of the past do nothing
-    uint64_t process = 0;  // the other end's incarnation
+    uint64_t version = 0;  // Incremented on each state change, so that stale timers are ignored.
+    uint64_t process = 0;  // The incarnation of the peer's process.
     uint64_t pause_us = 0;
     std::vector<std::shared_ptr<const Parcel>> waiting;
   };

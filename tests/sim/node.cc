@@ -64,7 +64,7 @@ bool SimNode::note(const std::string& text) const {
 }
 
 void SimNode::stop(bool with_machine) {
-  note(with_machine ? "and its machine are gone" : "is gone");
+  note(with_machine ? "stops with its machine" : "stops");
   for (ShardHost* host : shards()) {
     cluster_.collect_probes(host->shard());
   }
@@ -79,7 +79,7 @@ void SimNode::stop(bool with_machine) {
   for (auto& host : shards_) {
     host.reset();
   }
-  // Of the records on their way to the disk, those up to some one got there.
+  // A random prefix of the pending node records has reached the disk.
   std::deque<std::string>& pending = disk_.files.pending;
   if (const uint64_t arrived = cluster_.prng(Chance::kEngine).below(pending.size() + 1);
       arrived != 0) {
@@ -160,7 +160,8 @@ FrameOrigin SimNode::origin() const {
 void SimNode::send_data(NodeId to, std::string_view frame, Ghost ghost, bool may_repeat) {
   const auto peer = peers_.find(to);
   if (peer == peers_.end()) {
-    return cluster_.probes().add("answer_to_unknown");  // a member since a document still to come
+    // The peer joined in a configuration that this node does not have yet.
+    return cluster_.probes().add("answer_to_unknown");
   }
   auto parcel = std::make_shared<Parcel>();
   parcel->sender = id();
@@ -193,9 +194,9 @@ bool SimNode::deliver(Number from, const Parcel& parcel) {
     return true;
   }
   if (frame.header.origin.cluster_id != document_->cluster_id) {
-    return true;  // refused, as data of another cluster
+    return true;  // Data from another cluster is ignored.
   }
-  peers_.try_emplace(parcel.sender, from);  // one that has just joined, and asks already
+  peers_.try_emplace(parcel.sender, from);  // The sender may have only just joined.
   if (document_->layers.empty()) {
     reader_.set_partitions(cluster_.plan().partitions);
     reader_.start(frame);
@@ -207,7 +208,7 @@ bool SimNode::deliver(Number from, const Parcel& parcel) {
     }
     return !reader_.failed();
   }
-  // Each reads it by the document that it goes by itself.
+  // Each shard decodes the frame with its own configuration.
   for (size_t index = 0; index < shard_count_; ++index) {
     const uint64_t mine = incarnation;
     if (shards_[index] == nullptr) {
@@ -234,10 +235,10 @@ size_t SimNode::index_of_partition(uint16_t partition) const {
   return partition % cluster_.plan().partitions % shard_count_;
 }
 
-/// As Node does: data for a member that had not got, or not taken in, the document.
+/// Delivers the frames that arrived before the configuration was installed, as the server does.
 void SimNode::take_early() {
   for (const auto& [from, parcel] : std::exchange(early_, {})) {
-    (void)deliver(from, parcel);  // what is malformed is no worse than lost
+    (void)deliver(from, parcel);  // A malformed frame is treated as lost.
   }
 }
 
@@ -289,7 +290,7 @@ void SimNode::tell_storage(StorageTrouble trouble) {
   }
 }
 
-/// Loads show again what the engine holds.
+/// Reverts the visible record to the logged one after a failed store.
 void SimNode::revert(uint32_t place) {
   DiskKey& kept = disk_.at(place);
   const KeyRef key = key_at(place);
@@ -307,8 +308,8 @@ void SimNode::revert(uint32_t place) {
   }
 }
 
-/// Stores of a key end in order: one that ends takes the earlier ones with it; one that fails, the
-/// later ones, which stand on it.
+/// The stores of a key complete in order. A success also completes the earlier stores, and a
+/// failure fails all pending stores, because they build on each other.
 void SimNode::end_stores(uint32_t key, uint64_t number, bool ok, std::vector<PendingStore>& ended) {
   DiskKey& kept = disk_.at(key);
   if (ok) {
@@ -356,7 +357,7 @@ void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
   }
 }
 
-/// What lies at a place of the disk.
+/// Returns the key of the record at a disk index.
 KeyRef SimNode::key_at(uint32_t place) const {
   if (disk_.is_internal(place)) {
     return disk_.internal_key(place);
@@ -366,7 +367,7 @@ KeyRef SimNode::key_at(uint32_t place) const {
   return key;
 }
 
-/// A copy that is emptied has lost what it acknowledged, until it is filled again.
+/// A replica that is being erased counts as having lost data until it is bootstrapped again.
 void SimNode::note_emptying(const Copies& copies) {
   for (uint32_t p = 0; p < copies.size(); ++p) {
     if (copies.at(static_cast<uint16_t>(p)).empties_to != 0) {

@@ -24,53 +24,57 @@ class SimCluster;
 
 /// A client's request as it comes to a node.
 struct Request {
-  Operation operation;      // its value is its own
-  uint32_t write = kNone;   // the oracle's number, of a write
-  std::string context;      // DPUT, DDEL: as text
-  bool is_forged = false;   // the context is no good
-  bool is_by_name = false;  // its key may lie elsewhere than its name says
-  uint32_t lives_ms = 0;    // 0: for ever, or as the operation says
+  Operation operation;  // The operation owns its value.
+  uint32_t write = kNone;  // The oracle's number for a write.
+  std::string context;  // The encoded context of a DPUT or DDEL.
+  bool is_forged = false;  // True if the context is deliberately invalid.
+  bool is_by_name = false;  // True if the key may migrate, so that the router must locate it.
+  uint32_t lives_ms = 0;  // The TTL, or 0 to leave the operation's expiry time unchanged.
   ConnectionId connection = kNoConnection;
-  bool shares_turn = false;  // the next request of its connection arrives in the same turn
+  /// True if the connection's next request arrives in the same event loop iteration.
+  bool shares_turn = false;
 };
 
-/// What a client is told.
+/// The reply that a client receives.
 struct Reply {
   bool is_lost = false;     // the node died, or never answered
-  bool is_refused = false;  // nothing was done: nobody listens, or the context was no good
-  bool is_early = false;    // the node was no member yet, or had not met the others since it began
-  bool may_be_extended = false;  // it was for the leader, whose progress extends its deadline
+  bool is_refused = false;  // The connection was refused or the context was invalid.
+  /// The node was not serving yet, or had not seen all members up since it started.
+  bool is_early = false;
+  /// The request may have gone to a leader, whose progress extends the deadline.
+  bool may_be_extended = false;
   Outcome outcome;
   uint64_t cluster_ms = 0;  // the node's clock
-  std::string context;      // as text
-  ClientContext covered;    // what the text says
-  Knowledge met;            // of a read
+  std::string context;  // The encoded context.
+  ClientContext covered;  // The decoded form of `context`.
+  Knowledge met;  // The writes that a read has seen.
 };
 
-/// What became of a write that was answered so.
+/// Classifies a write as acknowledged, refused or unknown, given its reply.
 [[nodiscard]] Fate fate_of(const Reply& reply);
 
-/// What a FLUSHALL came to.
+/// The outcome of a FLUSHALL.
 enum class FlushEnd : uint8_t { kDone, kRefused, kUnknown };
 
-/// One node: its shards and its membership while the process runs, its disk always. Drives both as
-/// server/node does: shard 0 lives on membership's thread, the others hear of it by mail.
+/// A simulated node. Its shards and membership exist while its process runs, and its disk persists.
+/// As in the server, shard 0 shares a thread with membership, and the other shards receive changes
+/// through their mailboxes.
 class SimNode final : public MembershipPorts {
  public:
   SimNode(SimCluster& cluster, Number number, uint32_t shard_count);
 
   SimCluster& cluster() { return cluster_; }
   Number number() const { return number_; }
-  /// 0 before the node has one.
+  /// Returns the node's id, or 0 if it has none yet.
   NodeId id() const { return membership_ ? membership_->self() : 0; }
   static Address address_of(Number number);
-  /// 0 where no simulated node has that address.
+  /// Returns the number of the node with this address, or 0 if there is none.
   Number number_at(const Address& address) const;
 
   bool is_up() const { return membership_ != nullptr; }
-  /// A member, with all shards there.
+  /// Returns true if the node is a member and all its shards have started.
   bool is_ready() const { return is_up() && installs_missing_ == 0; }
-  /// It does so once it knows the cluster's time, too.
+  /// Returns true if the node is ready and knows the cluster time.
   bool is_serving() const { return is_ready() && membership_->knows_time(); }
   bool sees_all_up() const;
   /// A member's number as text, for the trace.
@@ -78,41 +82,42 @@ class SimNode final : public MembershipPorts {
   KeyRef key_at(uint32_t place) const;
   void note_emptying(const Copies& copies);
   bool all_whole();
-  /// The document lists the directory that the node has now.
+  /// Returns true if the configuration lists the node's current data directory.
   bool has_vote() const;
   bool idle();
   LocalTime local_time() const;
   Now now() const;
   Disk& disk() { return disk_; }
   Membership& membership() { return *membership_; }
-  /// Null where the plan has no regroupings, and before the first document.
+  /// Returns null if the plan has no key migrations or no configuration is installed yet.
   SimRouting* routing() { return routing_.get(); }
-  /// As installed last by this run; null before.
+  /// Returns the configuration that this process installed last, or null if there is none.
   std::shared_ptr<const ClusterDocument> document() const { return document_; }
-  /// A worker has the partitions of all layers of its slots.
+  /// Returns the shard of a partition. Partitions of the same slots share a shard in all keyspace
+  /// layers.
   size_t index_of_partition(uint16_t partition) const;
   ShardHost& shard_of_partition(uint16_t partition) {
     return *shards_[index_of_partition(partition)];
   }
-  /// Those that are there; all of them once the node is ready.
+  /// Returns the shards that have started. Once the node is ready, that is all of them.
   std::vector<ShardHost*> shards();
   const std::vector<Address>& seeds() const { return seeds_; }
   void set_seeds(std::vector<Address> seeds) { seeds_ = std::move(seeds); }
 
-  /// The process starts on what the disk holds.
+  /// Starts the process from the contents of the disk.
   void start();
   void stop(bool with_machine);
-  /// Ends what is in flight, then the process, all that it wrote synced.
+  /// Finishes running requests, syncs all writes and ends the process.
   void stop_orderly(const std::function<void()>& stopped);
   bool is_stopping() const { return is_stopping_; }
-  /// Takes a frame in; false where it is no good.
+  /// Receives a frame. Returns false if it is malformed.
   [[nodiscard]] bool deliver(Number from, const Parcel& parcel);
   void link_changed(Number to, bool is_up);
-  /// Runs `action` unless the process ends first; later where it is paused.
+  /// Runs `action` after the delay and any pause, unless the process ends first.
   void later(uint64_t delay_us, std::function<void()> action);
   /// Runs `action` on a shard's thread, after what was posted there before.
   void post(uint8_t shard, std::function<void()> action);
-  /// Whether all copies are whole may be otherwise now.
+  /// Called when the bootstrap state of a replica may have changed.
   void copies_changed();
 
   uint64_t incarnation = 0;
@@ -120,17 +125,18 @@ class SimNode final : public MembershipPorts {
   uint64_t paused_until_us = 0;
   int64_t skew_ms = 0;
   bool joins_by_itself = true;
-  bool is_lossy = false;           // has lost what it acknowledged, and is not whole again
-  Losses losses;                   // so, and its copies held it: not only one that was filling
-  uint64_t directory_lost_us = 0;  // when it was wiped, or an older one put back
-  bool count_is_exact = true;      // no record was damaged, no store failed since the start
+  bool is_lossy = false;  // True if the node lost acknowledged data and has not recovered yet.
+  Losses losses;  // The partitions that really lost data.
+  uint64_t directory_lost_us = 0;  // When the data directory was last wiped or restored.
+  /// False if a fault or flush since the start may have skewed the key counts.
+  bool count_is_exact = true;
 
-  /// The device refuses all writes for a while; shards hear of it once one of theirs was refused.
+  /// Makes the disk reject writes for a while. The shards are notified after the first rejection.
   void begin_disk_trouble(StorageTrouble trouble, uint64_t length_us);
   StorageTrouble disk_trouble() const { return disk_trouble_; }
   void note_refused_write();
 
-  /// A client's request comes in.
+  /// Receives a client's request.
   void ask(ClientToken token, Request request, std::function<void(Reply&&)> done);
   void ask_scan(ClientToken token, const ScanRequest& request,
                 std::function<void(const ScanPage&)> done);
@@ -140,17 +146,17 @@ class SimNode final : public MembershipPorts {
   void wake(MessageId wait);
   void answer(ClientToken token, Outcome&& outcome, const std::function<Knowledge(uint32_t)>& met);
   void ask_flush(std::function<void(FlushEnd)> done);
-  /// Told "lost" where the process ends first.
+  /// Receives the result of a configuration change, or the error "lost" if the process ends first.
   using ChangeDone = std::function<void(const std::string& error, uint64_t epoch)>;
   void ask_change(RingChange change, ChangeDone done);
   void ask_edit(Membership::DocumentEdit edit, ChangeDone done);
   void ask_commit(ChangeDone done);
   void ask_clear(ChangeDone done);
-  /// A shard's copies, or the document it goes by, changed.
+  /// Reports to membership that a shard's replicas or configuration have changed.
   void tell_progress(uint8_t shard);
   void send_data(NodeId to, std::string_view frame, Ghost ghost, bool may_repeat);
   FrameOrigin origin() const;
-  /// A shard met a newer document at `holder`.
+  /// Called when a shard learns that `holder` has a newer configuration.
   void want_document(NodeId holder);
   StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us);
   void tell_storage(StorageTrouble trouble);
@@ -211,17 +217,19 @@ class SimNode final : public MembershipPorts {
   std::vector<Address> seeds_;
   Disk disk_;
 
-  // Of the process that runs.
+  // The state of the running process.
   std::unique_ptr<Membership> membership_;
   std::unique_ptr<SimRouting> routing_;
   bool in_membership_step_ = false;
   uint64_t timer_us_ = 0;
   std::shared_ptr<const ClusterDocument> document_;
   std::map<NodeId, Number> peers_;
-  std::vector<std::unique_ptr<ShardHost>> shards_;  // null until a document is installed
-  std::vector<uint64_t> mail_us_;                   // when a shard's newest mail comes
+  /// Each is null until a configuration is installed.
+  std::vector<std::unique_ptr<ShardHost>> shards_;
+  std::vector<uint64_t> mail_us_;  // When the last message posted to each shard arrives.
   uint32_t installs_missing_ = 0;
-  std::vector<std::pair<Number, Parcel>> early_;  // data that came before the first install
+  /// Data frames that arrived before the first configuration was installed.
+  std::vector<std::pair<Number, Parcel>> early_;
   uint64_t record_synced_us_ = 0;
   std::map<ClientToken, Waiting> waiting_;
   std::map<MessageId, std::function<void()>> blocked_;
@@ -240,7 +248,7 @@ class SimNode final : public MembershipPorts {
   StorageTrouble disk_trouble_ = StorageTrouble::kNone;
   bool is_trouble_told_ = false;
   bool is_stopping_ = false;
-  bool has_met_all_ = false;  // this run saw all members up at some time
+  bool has_met_all_ = false;  // True once this process has seen all members up.
 };
 
 }  // namespace kindred::sim

@@ -1,5 +1,4 @@
-// How a node drives its membership, and what follows from a document: the simulator's twin of
-// server/node.
+// Drives a simulated node's membership and installs its configurations, as the server does.
 #include <algorithm>
 #include <numeric>
 #include <utility>
@@ -63,7 +62,7 @@ MembershipConfig SimNode::membership_config() const {
   return config;
 }
 
-/// What a node finds in its directory, as Node::open_engines() reads it.
+/// Reads the data directory at startup, as the server does.
 NodeRecord SimNode::boot() {
   NodeRecord record;
   NodeFiles& files = disk_.files;
@@ -104,11 +103,11 @@ void SimNode::start() {
   progress_.assign(shard_count_, MemberProgress{});
   is_leaving_ = false;
   NodeRecord record = boot();
-  note(std::string("starts") + (record.document == nullptr ? ", no member yet" : "") +
-       (record.copies_filling ? ", its copies filling" : ""));
+  note(std::string("starts") + (record.document == nullptr ? ", not a member yet" : "") +
+       (record.copies_filling ? ", its replicas bootstrapping" : ""));
   cluster_.membership_judge().started(number_);
   membership_ = std::make_unique<Membership>(membership_config(), *this);
-  // Until each shard has told how far its copies are, nothing is stored or handed over.
+  // Until each shard has reported its progress, no bootstrap or handoff counts as complete.
   membership_->set_progress(MemberProgress{0, {}, true}, local_time());
   step_membership(
       [&](Membership& membership, LocalTime now) { membership.start(std::move(record), now); });
@@ -169,7 +168,7 @@ void SimNode::link_changed(Number to, bool is_up) {
 void SimNode::send(const Address& to, const MembershipMessage& message) {
   const Number number = number_at(to);
   if (number == 0) {
-    return;  // nobody ever was there
+    return;  // No node has this address.
   }
   std::string payload;
   encode_membership(message, &payload);
@@ -201,7 +200,7 @@ void SimNode::persist(const NodeRecord& record, PersistToken token) {
 void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
                         bool copies_filling) {
   if (document_ != nullptr && document->flush_stamp > document_->flush_stamp) {
-    count_is_exact = false;  // what is written meanwhile is counted again only by a restart
+    count_is_exact = false;  // Writes during a flush are counted correctly only after a restart.
   }
   const auto before = std::exchange(document_, std::move(document));
   codec_.emplace(document_->cluster_id, document_->tag_keys);
@@ -235,7 +234,7 @@ void SimNode::install_in_shard(uint8_t shard,
   if (is_first) {
     const Plan& plan = cluster_.plan();
     ShardConfig config;
-    // Collections count as large long before they are.
+    // Low thresholds make small collections exercise the code for large ones.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;
     config.large_bytes_max = plan.seed % 3 == 0 ? 0 : size_t{1} << 30;
     if (config.large_elements_min < kManyElements && plan.seed % 5 < 3) {
@@ -270,8 +269,8 @@ void SimNode::install_in_shard(uint8_t shard,
   tell_progress(shard);
 }
 
-/// Of the shard that is furthest behind, all together. Only the inventory shows copies that are to
-/// be handed over, so nothing is told before.
+/// Reports the combined progress of all shards, with the lowest epoch. It must follow the
+/// inventory, which discovers the replicas that need a handoff.
 void SimNode::tell_progress(uint8_t index) {
   post(index, [this, index] {
     const Shard& shard = shards_[index]->shard();
@@ -330,7 +329,7 @@ void SimNode::alive_changed(NodeId member, bool is_up) {
   if (routing_ != nullptr) {
     routing_->set_alive(member, is_up);
   }
-  note("takes node " + std::to_string(peers_[member]) + " for " + (is_up ? "up" : "down"));
+  note("marks node " + std::to_string(peers_[member]) + " as " + (is_up ? "up" : "down"));
   cluster_.probes().add(is_up ? "seen_up" : "seen_down");
   cluster_.membership_judge().alive_changed(number_, peers_[member], member, is_up);
   for (uint8_t i = 0; i < shard_count_; ++i) {
@@ -438,7 +437,7 @@ void SimNode::change_done(ChangeToken token, std::string_view error, uint64_t ep
     return cluster_.oracle().fail("a ring change was answered twice");
   }
   note("ends a ring change: " + (error.empty() ? std::to_string(epoch) : std::string(error)));
-  // Told in any case, also where the process ends within the very step.
+  // Use the cluster's queue, so that the callback runs even if the process ends in this step.
   cluster_.queue().after(
       0, [done = std::move(at->second), text = std::string(error), epoch] { done(text, epoch); });
   changes_.erase(at);
@@ -457,7 +456,7 @@ void SimNode::log(LogLevel /*level*/, std::string_view text) {
 }
 
 void SimNode::fatal(std::string_view text) {
-  cluster_.oracle().fail("node " + std::to_string(number_) + " gives up: " + std::string(text));
+  cluster_.oracle().fail("node " + std::to_string(number_) + " reported a fatal error: " + std::string(text));
 }
 
 uint64_t SimNode::random() {

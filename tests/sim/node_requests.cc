@@ -1,4 +1,4 @@
-// What clients ask a node, and what it tells them: the simulator's twin of a session.
+// Handles client requests at a simulated node, in place of the server's sessions.
 #include "tests/sim/cluster.h"
 
 namespace kindred::sim {
@@ -79,13 +79,13 @@ bool SimNode::read_context(Request& request) {
   const ContextStatus status =
       codec_->decode(request.operation.key.key, request.context, &request.operation.context);
   if ((status == ContextStatus::kOk) == request.is_forged) {
-    cluster_.oracle().fail(request.is_forged ? "a forged context is taken"
+    cluster_.oracle().fail(request.is_forged ? "a forged context was accepted"
                                              : "a context of this cluster is refused");
   }
   return status == ContextStatus::kOk;
 }
 
-/// Nothing was done: the node is no member yet ("-LOADING"), or the request's context is no good.
+/// Rejects a request because the node is not serving yet (-LOADING) or the context is invalid.
 void SimNode::refuse(ClientToken token, bool is_refused) {
   const auto place = waiting_.find(token);
   const Waiting waiting = std::move(place->second);
@@ -160,7 +160,7 @@ void SimNode::scan_done(ClientToken token, const ScanPage& page) {
   done(page);
 }
 
-/// The process is gone, and with it what it was asked.
+/// Reports all outstanding requests as lost when the process ends.
 void SimNode::drop_requests() {
   std::map<ClientToken, Waiting> lost;
   lost.swap(waiting_);

@@ -11,8 +11,9 @@ namespace kindred::sim {
 namespace {
 
 constexpr uint64_t kLookUs = 300'000;
-constexpr uint64_t kLateJoinUs = 5'000'000;  // so long after its node has gone, a join may be made
-/// Fewer members than N would make W and R of fewer copies.
+// A join can be accepted this long after its node has stopped.
+constexpr uint64_t kLateJoinUs = 5'000'000;
+/// With fewer than N members, the effective R and W would shrink.
 constexpr size_t kMembersMin = 3;
 
 std::string name_of(Number number) {
@@ -44,7 +45,7 @@ void Operator::look_at_keyspaces() {
   }
 }
 
-/// A key's keyspace, or one around several keys, gets an n of its own, another one, or none.
+/// Sets, changes or clears the N of a keyspace that covers one key or all keys.
 void Operator::change_copies() {
   Prng& prng = cluster_.prng(Chance::kKeyspaces);
   std::vector<Number> ready;
@@ -69,7 +70,8 @@ void Operator::change_copies() {
     row.resolver = kResolverLww;
   }
   row.copies = copies;
-  if (has_fewest_quorums && copies != 0) {  // else they may be fewer than meet by a wider row's n
+  // Without its own N, the keyspace may inherit a larger one, and these quorums would not overlap.
+  if (has_fewest_quorums && copies != 0) {
     row.read = row.write = static_cast<uint8_t>(copies / 2 + 1);
   }
   is_changing_copies_ = true;
@@ -87,7 +89,7 @@ void Operator::change_copies() {
           });
 }
 
-/// Of the documents that nodes held, the latest.
+/// Returns the newest configuration that any node has held.
 std::shared_ptr<const ClusterDocument> Operator::newest() {
   std::shared_ptr<const ClusterDocument>& latest = newest_;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
@@ -142,7 +144,7 @@ SimNode* Operator::any_member() {
   return ready.empty() ? nullptr : ready[cluster_.prng(Chance::kOperator).below(ready.size())];
 }
 
-/// Nothing changes: the members are those wanted, and no partition moves.
+/// Returns true if exactly the wanted nodes are members and no partition is moving.
 bool Operator::is_steady() {
   const auto document = newest();
   const std::vector<Number> wanted = of_role(Role::kIn);
@@ -157,7 +159,7 @@ bool Operator::is_steady() {
 
 bool Operator::has_settled() {
   if (cluster_.plan().ring_change_every_ms == 0) {
-    const auto document = newest();  // where n of keyspaces changes, partitions may move
+    const auto document = newest();  // Changing a keyspace's N also moves partitions.
     return document == nullptr || document->moves.empty();
   }
   return is_steady();
@@ -167,9 +169,9 @@ std::string Operator::what_is_open() const {
   std::string open;
   for (const Number number : of_role(Role::kGoing)) {
     open += roles_[number].is_asked ? ", asked" : "";
-    open += ", node " + std::to_string(number) + " is to go";
+    open += ", node " + std::to_string(number) + " is leaving";
     for (ShardHost* host : cluster_.node(number).shards()) {
-      open += host->shard().may_go() ? " and may" : "";
+      open += host->shard().may_go() ? " and ready to stop" : "";
       open += ", " + std::to_string(host->shard().transfers().size()) + " transfers, " +
               std::to_string(host->shard().hints().pending_count()) + " hints";
     }
@@ -180,7 +182,7 @@ std::string Operator::what_is_open() const {
   return open;
 }
 
-/// All founders are members: nodes that start from now on find a cluster.
+/// Enables ring changes once all initial nodes are members, so that new nodes find a cluster.
 void Operator::begin() {
   for (const Number number : of_role(Role::kIn)) {
     if (!cluster_.node(number).is_ready()) {
@@ -240,11 +242,11 @@ void Operator::begin_change() {
   const auto members =
       std::count_if(in.begin(), in.end(), [this](Number number) { return is_member(number); });
   if (static_cast<size_t>(members) <= kMembersMin) {
-    return;  // others wait to be members
+    return;  // Nodes that are still joining do not count.
   }
   const Number chosen = in[prng.below(in.size())];
   if (!is_member(chosen)) {
-    return;  // still waits to be one
+    return;  // The node is still joining.
   }
   if (what < 8 || cluster_.plan().is_peaceful()) {
     cluster_.probes().add("leave_asked");
@@ -265,7 +267,7 @@ void Operator::begin_change() {
   }
 }
 
-/// A node starts with an empty directory, every other one its seed.
+/// Starts a node with an empty data directory and all other nodes as seeds.
 void Operator::add(Number number, bool joins_by_itself) {
   SimNode& node = cluster_.node(number);
   roles_[number] = NodeRole{Role::kIn, joins_by_itself, 0, false, roles_[number].came_back};
@@ -285,7 +287,7 @@ void Operator::let_die(Number number) {
   node.stop(cluster_.prng(Chance::kOperator).one_in(2));
 }
 
-/// Asks for what is still to come about, unless it was asked for and not answered yet.
+/// Requests the next change that the node needs, unless a request is already outstanding.
 void Operator::go_on(Number number) {
   NodeRole& role = roles_[number];
   const auto document = newest();
@@ -314,7 +316,7 @@ void Operator::go_on(Number number) {
     return has_gone(cluster_.node(number));
   }
   if (role.role == Role::kOut && member != nullptr && !member->is_leaving) {
-    change.kind = ChangeKind::kRemove;  // it went while the others were about to take it in
+    change.kind = ChangeKind::kRemove;  // The node stopped just before its join was accepted.
     return ask(*at, change, number);
   }
   if (role.role != Role::kDead) {
@@ -323,7 +325,7 @@ void Operator::go_on(Number number) {
   if (member == nullptr) {
     if (document->moves.empty()) {
       role.came_back = true;
-      role.role = Role::kOut;  // its copies are made again elsewhere
+      role.role = Role::kOut;  // Its replicas have been rebuilt on other nodes.
       cluster_.node(number).is_lossy = false;
     }
     return;
@@ -363,7 +365,7 @@ void Operator::commit_staged(Number about) {
   });
 }
 
-/// What was staged and could not be committed must not be so by a later commit.
+/// Clears staged changes whose commit failed, so that a later commit does not apply them.
 void Operator::clear_staged() {
   SimNode* at = any_member();
   if (at == nullptr || is_clearing_) {
@@ -373,7 +375,7 @@ void Operator::clear_staged() {
   at->ask_clear([this](const std::string&, uint64_t) { is_clearing_ = false; });
 }
 
-/// Who leaves in order takes nothing along that others have not met.
+/// Checks that a node that left cleanly holds no write that the other nodes have not seen.
 void Operator::check_handed_over(SimNode& node) {
   const auto document = newest();
   for (uint32_t place = 0; place < node.disk().size(); ++place) {
@@ -387,8 +389,8 @@ void Operator::check_handed_over(SimNode& node) {
     apply_flush(state, document->flush_stamp);
     if (!state.never_written() && !has_been_met(node, key, left.met)) {
       const bool is_hint = node.disk().target_of(place) != 0;
-      return cluster_.oracle().fail("node " + std::to_string(node.number()) + " left with " +
-                                    (is_hint ? "a hint" : "its copy") + " of key " +
+      return cluster_.oracle().fail("node " + std::to_string(node.number()) + " left without handing off " +
+                                    (is_hint ? "a hint" : "its replica") + " of key " +
                                     std::to_string(key));
     }
   }
@@ -405,13 +407,13 @@ bool Operator::has_been_met(const SimNode& leaver, uint32_t key, const Knowledge
   return met == nullptr || (others != nullptr && others->includes(*met));
 }
 
-/// It died as it was about to end, and when it was started again there was nothing left of it.
+/// Stops a leaving node that crashed just before it finished and restarted without a configuration.
 void Operator::has_gone(SimNode& node) {
   if (!node.is_up() || node.document() != nullptr) {
     return;
   }
-  // It may have asked to join, and then becomes a member without a vote: that is a loss like
-  // others.
+  // The node may have asked to join again. It would become a member that cannot vote, which counts
+  // as a loss.
   if (node.joins_by_itself) {
     if (!cluster_.faults().vote_spared()) {
       return;
@@ -427,7 +429,7 @@ void Operator::has_left(SimNode& node, bool starts_anew) {
   cluster_.probes().add("left");
   if (role.role == Role::kIn && !starts_anew && !role.came_back) {
     return cluster_.oracle().fail("node " + std::to_string(node.number()) +
-                                  " left, and nobody asked for it");
+                                  " left without being asked to");
   }
   if (role.role == Role::kGoing) {
     check_handed_over(node);
@@ -435,7 +437,7 @@ void Operator::has_left(SimNode& node, bool starts_anew) {
     role.came_back = true;
     node.is_lossy = false;
   } else if (role.role == Role::kIn) {
-    // A member that is behind took it for the one it was before.
+    // A member with an old configuration mistook the node for its previous identity.
     cluster_.probes().add("started_anew");
     role.joins_by_itself = node.joins_by_itself = true;
     node.start();

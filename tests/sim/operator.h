@@ -14,33 +14,33 @@ namespace kindred::sim {
 class SimCluster;
 class SimNode;
 
-/// Changes who is in the cluster while it runs, as people do with RING: nodes join, leave, die for
-/// good and are removed or replaced, at once or staged. Asks again until it came about. All that is
-/// agreed on and all that moves is membership's and the shards' own doing.
+/// Simulates an operator who uses RING commands, immediate or staged. Nodes join, leave, or fail
+/// permanently and are removed or replaced. The operator only repeats each request until it takes
+/// effect; the product's own code agrees on the change and moves the data.
 class Operator {
  public:
   explicit Operator(SimCluster& cluster) : cluster_(cluster) {}
 
-  /// Once the nodes are there.
+  /// Schedules the operator's actions. Call it after the nodes have been created.
   void schedule();
-  /// What was asked for has come about.
+  /// Returns true if all requested changes are complete.
   bool has_settled();
-  /// What has not, for people.
+  /// Describes the incomplete changes for a failure message.
   std::string what_is_open() const;
-  /// Whether the node is to be a member.
+  /// Returns true if the operator wants the node to be a member.
   bool is_wanted(Number number) const { return roles_[number].role == Role::kIn; }
-  /// Whether nobody is to start the node again.
+  /// Returns true if the node must not be restarted.
   bool is_dead(Number number) const {
     return roles_[number].role == Role::kDead || roles_[number].role == Role::kOut;
   }
-  /// Whether the newest document lists the node.
+  /// Returns true if the newest configuration lists the node.
   bool is_member(Number number);
-  /// A node that is gone for good may yet be made a member.
+  /// Returns true if a join request of a permanently stopped node may still be accepted.
   bool expects_late_join() const;
-  /// Whether W copies of the key are there while one of its owners, now or of where it moves, is
-  /// not: it may have to begin as a copy anew.
+  /// Returns true if the key has more than W replicas, both now and after any move in progress, so
+  /// that writes succeed while one replica is being erased.
   bool spares_an_owner(uint32_t key);
-  /// The node is no member any more, and its process has ended.
+  /// Called when a node has left the cluster and its process has ended.
   void has_left(SimNode& node, bool starts_anew);
 
  private:
@@ -48,9 +48,9 @@ class Operator {
   struct NodeRole {
     Role role = Role::kOut;
     bool joins_by_itself = true;
-    Number replacement = 0;  // of a dead one
+    Number replacement = 0;  // The node that replaces this dead node, or 0.
     bool is_asked = false;   // a request is under way
-    bool came_back = false;  // was a member before, with another directory
+    bool came_back = false;  // The node was a member before, with another data directory.
   };
 
   void look();
@@ -73,7 +73,7 @@ class Operator {
   bool is_steady();
 
   SimCluster& cluster_;
-  std::vector<NodeRole> roles_;  // by number
+  std::vector<NodeRole> roles_;  // Indexed by node number.
   std::shared_ptr<const ClusterDocument> newest_;
   bool has_begun_ = false;
   bool is_clearing_ = false;

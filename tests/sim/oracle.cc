@@ -22,7 +22,7 @@ bool covers(const CausalContext& context, const Dot& dot) {
   return false;
 }
 
-/// Whether its values may be others' than the newest.
+/// Returns true if the resolver can choose a value other than the newest.
 bool resolves(std::string_view resolver) {
   return resolver != kResolverLww && resolver != kResolverSiblings;
 }
@@ -105,7 +105,7 @@ void Oracle::end_write(uint32_t number, Fate fate, const Outcome* outcome, uint6
     write.applied = true;
   }
   if (write.expire_at_ms != 0 && outcome->dot.is_zero()) {
-    write.applied = false;  // it had expired before it was to be stored
+    write.applied = false;  // The value expired before it could be stored.
   }
   if (write.applied && outcome->dot.is_zero() && write.kind != OpKind::kRemove) {
     return fail("acknowledged without a dot: " + name(write));
@@ -127,7 +127,7 @@ void Oracle::bind_reply(Write& write, const Dot& dot) {
   if (number != kNone) {
     bind(write.key, number, write.number);
   } else if (write.fate == Fate::kUnknown) {
-    return;  // its last round could not be stored
+    return;  // The write's last attempt could not be stored.
   } else {
     const auto later = std::find_if(dots.begin(), dots.end(), [&dot](const DotRecord& other) {
       return other.is_logged && other.dot.actor == dot.actor && other.dot > dot;
@@ -167,7 +167,7 @@ void Oracle::bind(uint32_t key, uint32_t dot_number, uint32_t write_number) {
   // The acknowledged dot stays the last one.
   write.dots.insert(write.acked_us == kNever ? write.dots.end() : write.dots.begin(), dot_number);
   if (is_second) {
-    fail("coordinated twice: " + name(write));
+    fail("a write was coordinated twice: " + name(write));
   }
 }
 
@@ -196,7 +196,7 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
     record.direct = with(first.direct, cause.restamped_dot);
   } else {
     record.past = cause.met;
-    // Where it is no register write it replaces what its read showed, which may be less.
+    // Without registers, a write replaces only the versions that it read, which may be fewer.
     record.direct = plan_.has_registers(key) ? cause.shown_before : nullptr;
   }
   history.dots.push_back(std::move(record));
@@ -229,8 +229,8 @@ Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const 
     met = join(met, writes_[cause.put].past);
   }
   siblings_max_ = std::max<uint64_t>(siblings_max_, state.siblings.size());
-  check_values(key, state, "a copy");
-  check_claims(key, state.context, met, "a copy");
+  check_values(key, state, "a replica");
+  check_claims(key, state.context, met, "a replica");
   return met;
 }
 
@@ -303,7 +303,7 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where) {
       return fail("phantom: nobody wrote '" + dot.value + "'");
     }
     if (key_class != KeyClass::kExpiry && dot.write == kNone) {
-      // Computed again, it stores what the resolver made of its first round and others.
+      // A recomputed write may store a value that the resolver took from another write.
       const bool is_made = dot.modify != kNone && resolves(plan_.resolver(key));
       bind(key, number, is_made ? dot.modify : written->second);
     }
@@ -314,7 +314,7 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where) {
   }
 }
 
-/// An APPEND's token stands in a value once.
+/// Checks that each APPEND's token occurs in the value at most once.
 void Oracle::check_tokens(const std::string& value) {
   std::vector<std::string> tokens;
   for (size_t begin = 0; begin < value.size();) {
@@ -343,7 +343,7 @@ void Oracle::check_claims(uint32_t key, const CausalContext& context, const Know
         break;
       }
       if (covers(context, history.dots[number].dot)) {
-        return fail("a context covers what its holder never met: " + whose + " of key " +
+        return fail("a context covers a write that its holder never saw: " + whose + " of key " +
                     std::to_string(key) + " covers " + text(history.dots[number].dot) + " '" +
                     history.dots[number].value + "'");
       }
@@ -354,7 +354,7 @@ void Oracle::check_claims(uint32_t key, const CausalContext& context, const Know
 void Oracle::check_copies(uint32_t number, const CopiesSeen& copies) {
   const Write& write = writes_[number];
   if (copies.held < copies.needed || copies.durable < copies.durable_needed) {
-    fail("acknowledged with " + std::to_string(copies.held) + " copies of " +
+    fail("acknowledged with " + std::to_string(copies.held) + " replicas of " +
          std::to_string(copies.needed) + " needed, " + std::to_string(copies.durable) + " of " +
          std::to_string(copies.durable_needed) + " synced: " + name(write));
   }
@@ -377,7 +377,7 @@ void Oracle::reaped(uint32_t key, const State& state, const Knowledge& met, uint
 Knowledge Oracle::shown(uint32_t key, const State& state) {
   Knowledge result;
   if (plan_.keys[key] == KeyClass::kElements) {
-    return result;  // nobody asks: they stand beside each other
+    return result;  // The versions of a collection coexist by design, so they are not tracked.
   }
   for (const Sibling& sibling : state.siblings) {
     const uint32_t number = number_of(key, sibling.dot);

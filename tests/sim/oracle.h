@@ -26,7 +26,7 @@ inline uint64_t true_ms(uint64_t now_us) {
   return kUnixMsAtStart + now_us / 1000;
 }
 
-/// What became of a write, as its client knows it.
+/// The outcome of a write, as far as its client knows.
 enum class Fate : uint8_t { kOpen, kAcked, kRefused, kUnknown };
 
 /// One write as a client asked for it.
@@ -35,18 +35,18 @@ struct Write {
   uint32_t key = 0;
   OpKind kind = OpKind::kSet;
   Modification modification = Modification::kNone;
-  std::string value;  // unique among the writes of its key, where it has one
+  std::string value;  // The value, if any, which is unique among the key's writes.
   uint64_t invoked_us = 0;
   uint64_t acked_us = kNever;
   Fate fate = Fate::kOpen;
   bool applied = true;         // acknowledged and changed something
-  bool is_strict = true;       // primaries alone met its quorum
+  bool is_strict = true;  // True if the quorum consisted of primaries only.
   int64_t integer = 0;         // what an INCR returned
-  uint64_t expire_at_ms = 0;   // as the node that took the request worked it out; 0: never
-  uint64_t taken_us = 0;       // when its node worked that out
-  Knowledge past;              // DPUT, DDEL: what the client's context had met
-  Knowledge direct;            // DPUT, DDEL: the versions that the client had been shown
-  std::vector<uint32_t> dots;  // that stand for it
+  uint64_t expire_at_ms = 0;  // The expiry time that the receiving node computed, or 0 for none.
+  uint64_t taken_us = 0;  // When the node computed the expiry time.
+  Knowledge past;  // For DPUT and DDEL, the causal past of the client's context.
+  Knowledge direct;  // For DPUT and DDEL, the versions that the client had read.
+  std::vector<uint32_t> dots;  // The dots that were issued for this write.
   /// A later write of the same log entry replaced it, and the last of `dots` is that write's.
   bool is_coalesced = false;
 
@@ -57,7 +57,7 @@ struct Write {
   }
 };
 
-/// One dot as it was first stored, with what its write descends from.
+/// A dot as it was first stored, with the causal past of its write.
 struct DotRecord {
   Dot dot;
   uint32_t write = kNone;
@@ -70,27 +70,29 @@ struct DotRecord {
   Knowledge direct;
 };
 
-/// What the step that stores a state is about.
+/// Describes the request that causes a state to be stored.
 struct StoreCause {
   uint32_t put = kNone;            // the DPUT or DDEL being coordinated
   uint32_t modify = kNone;         // the read-modify-write being coordinated
-  uint32_t restamped_dot = kNone;  // the first round of a register write being stamped again
-  Knowledge met;                   // held before, and brought by this step
-  Knowledge shown_before;          // the siblings that the copy held before
+  /// The first dot of a register write that is being repeated with a higher timestamp.
+  uint32_t restamped_dot = kNone;
+  Knowledge met;  // The writes that the replica had seen before or receives in this step.
+  Knowledge shown_before;  // The siblings that the replica held before.
   bool is_logged = false;          // the state is an effect in a new log entry
   bool is_prepared = false;        // the effect is in a prepare record
 };
 
-/// A read that is being judged.
+/// A read that is being checked.
 struct ReadCheck {
   uint32_t key = 0;
   uint64_t invoked_us = 0;
-  uint64_t newest_register_us = 0;  // as Oracle::newest_register() said when it began
+  /// When the newest register write that was acknowledged before this read began was sent.
+  uint64_t newest_register_us = 0;
   uint32_t newest_register = kNone;
   bool is_quorum = true;
 };
 
-/// The copies of an acknowledged write at that moment, and those that it had to have.
+/// The actual and required numbers of replicas of a write when it was acknowledged.
 struct CopiesSeen {
   uint32_t held = 0;
   uint32_t needed = 0;
@@ -98,22 +100,23 @@ struct CopiesSeen {
   uint32_t durable_needed = 0;
 };
 
-/// A whole SCAN that is being judged; by key.
+/// A full SCAN that is being checked. The vectors are indexed by key.
 struct ScanCheck {
   uint64_t began_us = 0;
   std::vector<bool> must_show;
   std::vector<bool> seen;
 };
 
-/// Keeps every write event and judges what clients and copies show. Uses none of the store's merge
-/// rules: it follows who met which event, from hand to hand.
+/// Records every write and checks what clients read and replicas store. It does not use the
+/// product's merge rules. Instead it tracks which writes each replica and client has really seen.
 class Oracle {
  public:
   explicit Oracle(const Plan& plan) : plan_(plan), keys_(plan.keys.size()) {}
 
   bool failed() const { return !verdict_.empty(); }
   const std::string& verdict() const { return verdict_; }
-  /// The first one counts. `at_us`: when it went wrong, where that was long ago.
+  /// Fails the run. Only the first failure is kept. `at_us` is the time of the violation if it was
+  /// detected much later.
   void fail(const std::string& verdict, uint64_t at_us = kNever);
   uint64_t failed_at_us() const { return failed_at_us_; }
 
@@ -121,9 +124,10 @@ class Oracle {
   void end_write(uint32_t number, Fate fate, const Outcome* outcome, uint64_t now_us);
   const Write& write(uint32_t number) const { return writes_[number]; }
 
-  /// A copy stored `state`; `actor` is the copy's own. What it has met from now on.
+  /// Records that the replica with this actor stored `state`. Returns the writes that the replica
+  /// has now seen.
   Knowledge stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause);
-  /// The same for a leader that puts an effect into a new entry. Returns the events that it
+  /// Records that a leader put an effect into a new log entry. Returns the writes that the effect
   /// carries.
   Knowledge logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause);
   /// Holds the result of logged(), so that it follows the entry through messages and disks.
@@ -133,52 +137,54 @@ class Oracle {
                          const CausalContext& context) const;
   /// How many versions with this value or list element were written outside the log.
   size_t unlogged_versions(uint32_t key, std::string_view value) const;
-  /// A copy let go of a state by a reap round; `met` is what it had met of the key.
+  /// Records that a replica reaped a state. `met` holds the key's writes that it had seen.
   void reaped(uint32_t key, const State& state, const Knowledge& met, uint64_t now_us);
   /// Dots of the siblings in `state`.
   Knowledge shown(uint32_t key, const State& state);
-  /// The number of a dot, kNone where it was never stored.
+  /// Returns the number of a dot, or kNone if it was never stored.
   uint32_t number_of(uint32_t key, const Dot& dot) const;
-  /// A context may cover only what its holder has met.
+  /// Checks that a context covers only writes that its holder has seen.
   void check_claims(uint32_t key, const CausalContext& context, const Knowledge& met,
                     const std::string& whose);
 
   void begin_read(ReadCheck& check, uint32_t key, uint64_t now_us) const;
-  /// `state` without what the node that answered took for expired.
+  /// Checks a read. `state` must exclude the versions that had expired by the answering node's
+  /// clock.
   void check_read(const ReadCheck& check, const State& state, uint64_t now_us);
 
-  /// What the read told as the one value of `state`, if it told one.
+  /// Checks the value that the conflict resolver returned for `state`, if there was one.
   void check_resolved(uint32_t key, const State& state, bool is_told, std::string_view told);
 
   [[nodiscard]] ScanCheck begin_scan(uint64_t now_us) const;
   void end_scan(const ScanCheck& check);
 
-  /// A request with an expiry time reached its first node.
+  /// Records the expiry time that the receiving node computed for a write.
   void set_expiry(uint32_t number, uint64_t expire_at_ms, uint64_t now_us) {
     writes_[number].taken_us = now_us;
     writes_[number].expire_at_ms = expire_at_ms;
   }
   void check_copies(uint32_t number, const CopiesSeen& copies);
 
-  /// A FLUSHALL was asked for; its number here.
+  /// Records the start of a FLUSHALL and returns its number.
   size_t flush_began(uint64_t now_us);
   void flush_refused(size_t flush) { flushes_[flush].fate = Fate::kRefused; }
   void flush_unknown(size_t flush) { flushes_[flush].fate = Fate::kUnknown; }
-  /// It was acknowledged, when every node had stored `everywhere` as flush stamp.
+  /// Records that a FLUSHALL was acknowledged with the flush timestamp `everywhere`.
   void flush_done(size_t flush, Stamp everywhere, bool asked_all, uint64_t now_us);
-  /// Some node goes by this flush stamp from now on.
+  /// Records that a node has installed this flush timestamp.
   void flush_installed(Stamp stamp) { flush_stamps_.try_emplace(stamp, kNever); }
 
-  /// After healing: the state that all owners of a key hold, and what they have met.
+  /// Checks the state that all replicas of a key hold after healing. `met` holds the writes that
+  /// they have seen.
   void check_final(uint32_t key, const State& state, const Knowledge& met);
 
-  /// How wrong a node's cluster clock may be.
+  /// Returns the largest possible error of a node's cluster clock.
   uint64_t clock_error_ms_max() const;
-  /// What a node has measured, for twice of which it keeps locks beyond their end.
+  /// Records a node's measured clock error. The node keeps expired locks for twice that time.
   void note_clock_error(uint64_t error_ms) {
     lock_delay_ms_max_ = std::max(lock_delay_ms_max_, 2 * error_ms);
   }
-  /// What a node that serves takes for the cluster's time. It may jump back afterwards.
+  /// Records a serving node's cluster time. The maximum is kept, because clocks can jump back.
   void note_clock(uint64_t cluster_ms) {
     highest_clock_ms_ = std::max(highest_clock_ms_, cluster_ms);
   }
@@ -199,20 +205,22 @@ class Oracle {
     std::unordered_map<Dot, uint32_t, DotHash> numbers;
     std::unordered_map<std::string, uint32_t> by_value;  // value -> write
     std::vector<uint32_t> writes;
-    std::unordered_map<std::string, Knowledge> effects;  // by their bytes
+    /// The writes in each log effect, keyed by its encoding.
+    std::unordered_map<std::string, Knowledge> effects;
     /// The dots in prepare records. Later writes of their actor cover them, even if they aborted.
     std::map<ActorId, Knowledge> prepared;
-    Dot reaped_floor;                 // the highest that went with a tombstone
-    Knowledge reaped_dots;            // versions that went as they had expired
-    Knowledge reaped_met;             // by copies that let go, whose nodes may have left since
-    uint64_t newest_register_us = 0;  // latest beginning of an acknowledged register write
+    Dot reaped_floor;  // The highest floor of any reaped state.
+    Knowledge reaped_dots;  // The versions that were reaped because they had expired.
+    /// The writes seen by replicas that reaped the key. Their nodes may have left since.
+    Knowledge reaped_met;
+    uint64_t newest_register_us = 0;  // The latest start time of an acknowledged register write.
     uint32_t newest_register = kNone;
   };
   struct Flush {
     uint64_t began_us = 0;
     uint64_t done_us = kNever;
     Stamp stamp = 0;
-    bool asked_all = false;  // no member was taken for down
+    bool asked_all = false;  // True if no member was considered down.
     Fate fate = Fate::kOpen;
   };
 
@@ -242,7 +250,8 @@ class Oracle {
   std::vector<Write> writes_;
   std::vector<KeyHistory> keys_;
   std::vector<Flush> flushes_;
-  std::map<Stamp, uint64_t> flush_stamps_;  // when a flush above it was acknowledged
+  /// For each flush timestamp, when a flush at or above it was first acknowledged.
+  std::map<Stamp, uint64_t> flush_stamps_;
   uint64_t lock_delay_ms_max_ = 0;
   uint64_t highest_clock_ms_ = 0;
   uint64_t acked_ = 0;

@@ -1,4 +1,4 @@
-// What must hold of all replicas once the cluster has settled.
+// The oracle's checks of the replicas once the cluster has settled.
 #include <algorithm>
 
 #include "tests/sim/oracle.h"
@@ -35,10 +35,10 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   }
   if (std::any_of(write.dots.begin(), write.dots.end(),
                   [&](uint32_t dot) { return knows(history.reaped_dots, dot); })) {
-    return;  // its time was over
+    return;  // The value expired and was reaped.
   }
   if (write.may_delete()) {
-    return;  // judged by what it deleted, in check_siblings()
+    return;  // check_siblings() verifies that the deleted versions are gone.
   }
   if (is_covered(history, write.dots.back(), join(met, history.reaped_met))) {
     return;
@@ -47,12 +47,12 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
     return;
   }
   if (write.is_put() || !plan_.has_registers(key)) {
-    return fail("lost: acknowledged and neither there nor covered by a write that had seen it: " +
+    return fail("lost write: acknowledged, but neither stored nor causally replaced: " +
                 name(write));
   }
   const Dot highest = std::max(state.floor, history.reaped_floor);
   if (highest <= last.dot) {
-    return fail("lost: acknowledged, and nothing above it: " + name(write));
+    return fail("lost write: acknowledged, but neither stored nor replaced by a newer write: " + name(write));
   }
   const uint32_t floor = number_of(key, highest);
   if (floor == kNone) {
@@ -62,7 +62,7 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   const bool is_ordered = over != kNone && write.is_strict && writes_[over].is_strict;
   if (plan_.is_strict(key) && is_ordered && writes_[over].acked_us < write.invoked_us &&
       plan_.keys[key] != KeyClass::kExpiry) {
-    fail("order: hidden by " + name(writes_[over]) +
+    fail("wrong order: a write is hidden by " + name(writes_[over]) +
          ", which was acknowledged before it began: " + name(write));
   }
 }
@@ -80,20 +80,21 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
       if (beside != number && knows(history.dots[beside].direct, number)) {
         return fail("false concurrency: " + text(dot.dot) + " '" + dot.value + "' beside " +
                     text(other.dot) + " '" + history.dots[beside].value +
-                    "', which was written by one who had seen it");
+                    "', whose writer had seen the first version");
       }
     }
     for (const DotRecord& later : history.dots) {
       const bool acked =
           later.write != kNone && writes_[later.write].fate == Fate::kAcked &&
           (!later.is_logged || &later == &history.dots[writes_[later.write].dots.back()]);
-      // A DEL in a cut may be stamped again, as a SET is. It spares a DPUT that came in between.
+      // During a network partition, a DEL may be repeated with a higher timestamp, like a SET. It
+      // does not remove a DPUT that arrived between the attempts.
       const bool is_spared = acked && dot.is_put && !writes_[later.write].is_strict &&
                              writes_[later.write].modification == Modification::kDelete &&
                              writes_[dot.write].invoked_us > writes_[later.write].invoked_us;
       if (acked && !is_spared && knows(later.direct, number) && later.write != dot.write &&
           !is_flushed(writes_[later.write], later)) {
-        return fail("back again: " + text(dot.dot) + " '" + dot.value +
+        return fail("a replaced version reappeared: " + text(dot.dot) + " '" + dot.value +
                     "', which was replaced by the acknowledged " + name(writes_[later.write]));
       }
     }
@@ -103,20 +104,20 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
     check_replaced(key, sibling, state);
     const Write& write = writes_[dot.write];
     if (write.fate == Fate::kRefused) {
-      return fail("refused, and yet applied: " + name(write));
+      return fail("a refused write was applied: " + name(write));
     }
     for (const Flush& flush : flushes_) {
-      // A node that was not asked for its clock may have stamped above it.
+      // A node that the flush could not reach may have issued timestamps above the flush timestamp.
       const bool is_covered = flush.asked_all || dot.dot.stamp <= flush.stamp;
       if (flush.fate == Fate::kAcked && write.acked_us < flush.began_us && is_covered) {
-        return fail("survived a flush: " + name(write));
+        return fail("a write survived a flush: " + name(write));
       }
     }
   }
 }
 
-/// Without registers too, a SET or DEL replaces what was acknowledged before it began: its read
-/// meets that.
+/// Even without registers, a SET or DEL must replace the writes that were acknowledged before it
+/// began, because it reads them first.
 void Oracle::check_replaced(uint32_t key, const Sibling& sibling, const State& state) {
   const KeyHistory& history = keys_[key];
   const auto write_of = [&](const Sibling& one) {
@@ -179,7 +180,7 @@ void Oracle::check_log(uint32_t key, const State& state) {
   for (uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
     if (write.fate == Fate::kAcked && value.find(write.value) == std::string_view::npos) {
-      return fail("lost: acknowledged, and not in the final value: " + name(write));
+      return fail("lost write: acknowledged, but not in the final value: " + name(write));
     }
   }
 }
@@ -188,7 +189,7 @@ void Oracle::check_final(uint32_t key, const State& state, const Knowledge& met)
   if (plan_.keys[key] == KeyClass::kRegrouped) {
     return;
   }
-  check_values(key, state, "a copy");
+  check_values(key, state, "a replica");
   if (failed()) {
     return;
   }

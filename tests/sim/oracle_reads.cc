@@ -1,4 +1,4 @@
-// What reads and scans may show.
+// The oracle's checks of reads and scans.
 #include <algorithm>
 
 #include "tests/sim/oracle.h"
@@ -42,7 +42,7 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
                  (other.acked_us >= newest.invoked_us || !other.is_strict);
         });
     if (!is_right) {
-      fail("stale read: nothing, though acknowledged before: " + name(newest));
+      fail("stale read: returned nil after this write was acknowledged: " + name(newest));
     }
     return;
   }
@@ -60,7 +60,8 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
        ", acknowledged at " + std::to_string(newest.acked_us / 1000) + " ms");
 }
 
-/// Whether the register may have gone and left the DPUT's version `top` to be shown again.
+/// Returns true if the register write may have been removed, exposing the older DPUT version `top`
+/// again.
 bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
   const std::vector<DotRecord>& dots = keys_[newest.key].dots;
   return std::any_of(dots.begin(), dots.end(), [&](const DotRecord& other) {
@@ -75,7 +76,7 @@ bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
     if (!deletes || knows(other.past, top)) {
       return false;
     }
-    // A DEL at the same time that had not met the version.
+    // This is a concurrent DEL that had not seen `top`.
     const bool is_above = std::all_of(newest.dots.begin(), newest.dots.end(),
                                       [&](uint32_t one) { return dots[one].dot < other.dot; });
     return (covers || is_above) &&
@@ -84,12 +85,13 @@ bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
   });
 }
 
-/// The values are no numbers, so "max" and "min" go by their bytes; other rules tell none.
+/// The values are not numbers, so "max" and "min" compare their bytes. The other resolvers return
+/// no value.
 void Oracle::check_resolved(uint32_t key, const State& state, bool is_told, std::string_view told) {
   const std::string_view resolver = plan_.resolver(key);
   if (resolver == kResolverLww || resolver == kResolverSiblings) {
     if (is_told) {
-      fail("resolved, though key " + std::to_string(key) + " is to be left as it is");
+      fail("siblings were resolved although key " + std::to_string(key) + " has no merging resolver");
     }
     return;
   }
@@ -103,8 +105,8 @@ void Oracle::check_resolved(uint32_t key, const State& state, bool is_told, std:
   const auto [least, most] = std::minmax_element(values.begin(), values.end());
   const std::string_view wanted = resolver == "max" ? *most : *least;
   if (!is_told || told != wanted) {
-    fail("resolved wrong: the " + std::string(resolver) + " of key " + std::to_string(key) +
-         " is '" + std::string(wanted) + "', told was '" + std::string(told) + "'");
+    fail("wrong resolver result: the " + std::string(resolver) + " of key " + std::to_string(key) +
+         " is '" + std::string(wanted) + "', but the read returned '" + std::string(told) + "'");
   }
 }
 
@@ -127,7 +129,7 @@ void Oracle::flush_done(size_t flush, Stamp everywhere, bool asked_all, uint64_t
   }
 }
 
-/// A write that began after a flush was acknowledged is stamped above it.
+/// A write that began after a flush was acknowledged must have a higher timestamp than the flush.
 bool Oracle::is_flushed(const Write& write, const DotRecord& dot) const {
   return std::any_of(flush_stamps_.begin(), flush_stamps_.end(), [&](const auto& flush) {
     return dot.dot.stamp <= flush.first && flush.second >= write.invoked_us;
@@ -145,19 +147,19 @@ bool Oracle::may_be_flushed(const Write& write, uint64_t now_us) const {
 }
 
 uint64_t Oracle::clock_error_ms_max() const {
-  // Half of the longest round trip that a probe's answer may take, by which it may be lopsided; the
-  // farthest clock of a node and, where clocks jump, an offset that has not followed yet.
+  // The bound has three parts: half the longest round trip of a clock probe, which may be
+  // asymmetric, the largest skew, and an outdated offset if clocks jump.
   constexpr uint64_t kLopsidedMs = 800;
   const auto skew_ms = static_cast<uint64_t>(plan_.clock_skew_ms_max);
   return kLopsidedMs + (plan_.clocks_jump ? 3 * skew_ms : skew_ms);
 }
 
-/// A value is shown until its expiry by the cluster clock of the node that shows it.
+/// Checks that a read returns no value that has expired by every possible cluster clock.
 void Oracle::check_not_expired(const State& state, uint64_t now_us) {
   for (const Sibling& sibling : state.siblings) {
     if (sibling.expire_at_ms != 0 &&
         sibling.expire_at_ms + clock_error_ms_max() < true_ms(now_us)) {
-      return fail("expired, and still shown: " + text(sibling.dot) + " '" +
+      return fail("a read returned an expired value: " + text(sibling.dot) + " '" +
                   std::string(sibling.value.bytes()) + "'");
     }
   }
@@ -167,8 +169,8 @@ bool Oracle::may_have_expired(const Write& write, uint64_t now_us) const {
   return write.expire_at_ms != 0 && write.expire_at_ms <= true_ms(now_us) + clock_error_ms_max();
 }
 
-/// An acknowledged write made a version after all that could delete one had ended, and no flush
-/// came.
+/// Returns true if an acknowledged write created a version after all deletions and flushes had
+/// ended.
 bool Oracle::must_be_live(uint32_t key) const {
   if (key >= plan_.common_keys() || !plan_.is_strict(key) || plan_.quorum.is_sloppy ||
       plan_.keys[key] == KeyClass::kShortLived) {
@@ -213,11 +215,11 @@ ScanCheck Oracle::begin_scan(uint64_t now_us) const {
   return check;
 }
 
-/// A key that lived all the time must have been seen.
+/// Checks that the scan returned every key that existed throughout it.
 void Oracle::end_scan(const ScanCheck& check) {
   for (uint32_t key = 0; key < keys_.size(); ++key) {
     if (check.must_show[key] && !check.seen[key] && !may_delete_since(key, check.began_us)) {
-      return fail("a scan misses key " + std::to_string(key) + ", which lived all the time");
+      return fail("a scan misses key " + std::to_string(key) + ", which existed throughout");
     }
     if (check.seen[key] && keys_[key].writes.empty() && keys_[key].dots.empty()) {
       return fail("a scan shows key " + std::to_string(key) + ", which nobody ever wrote");

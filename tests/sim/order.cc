@@ -10,7 +10,7 @@ namespace {
 
 constexpr uint32_t kNoLimit = std::numeric_limits<uint32_t>::max();
 
-/// What has no answer has stopped running after so long.
+/// An unanswered call is assumed to have stopped running after this time.
 constexpr uint64_t kUnknownRunsUs = 5'000'000;
 
 uint64_t stopped_us(const Call& unknown) {
@@ -20,26 +20,26 @@ uint64_t stopped_us(const Call& unknown) {
 /// One key as a single server would hold it.
 struct Cell {
   std::optional<int64_t> value;
-  uint64_t over_from_us = Call::kNever;  // its time may be over from here on,
-  uint64_t over_by_us = Call::kNever;    // and is from here on
+  uint64_t over_from_us = Call::kNever;  // The earliest time at which the key may expire.
+  uint64_t over_by_us = Call::kNever;  // The time by which the key must have expired.
 };
 
-/// Calls of unknown outcome that do the same.
+/// Calls of unknown outcome that have identical effects.
 struct Group {
   const Call* call = nullptr;
   std::vector<uint64_t> began_us;
 };
 
-/// How far an order has come.
+/// The state after a prefix of the serial order.
 struct Place {
-  uint32_t first = 0;           // all known calls before this one have happened,
-  std::vector<uint32_t> ahead;  // and these behind it
-  std::vector<uint32_t> used;   // of each group, so many
-  uint32_t in_a_row = 0;        // of groups, since the last known call
+  uint32_t first = 0;  // All known calls before this index have been ordered.
+  std::vector<uint32_t> ahead;  // The known calls after `first` that have been ordered.
+  std::vector<uint32_t> used;  // The number of calls ordered from each group.
+  uint32_t in_a_row = 0;  // The number of unknown calls ordered since the last known call.
   std::vector<Cell> cells;
 };
 
-/// What may come next: a known call, one of a group, or a key's end.
+/// A candidate for the next step: a known call, a call of unknown outcome, or a key's expiry.
 struct Choice {
   enum class Kind : uint8_t { kKnown, kGroup, kEnd };
   Kind kind = Kind::kKnown;
@@ -64,7 +64,7 @@ std::string text(const std::optional<int64_t>& value) {
 class Search {
  public:
   Search(std::vector<Call> calls, uint32_t keys, uint64_t error_us);
-  /// After `stop_at` steps it tells where it stands.
+  /// Searches for at most `stop_at` steps, and then reports the current prefix.
   OrderFound run(size_t stop_at);
   OrderFound run();
 
@@ -79,13 +79,14 @@ class Search {
   std::string stuck(const std::vector<Step>& steps) const;
 
   std::vector<Call> calls_;
-  std::vector<const Call*> known_;  // by beginning
-  std::vector<bool> is_vague_;      // of each of them: it only looked, and may have seen anything
+  std::vector<const Call*> known_;  // Sorted by start time.
+  // True for each known call that only read and whose result is exempt.
+  std::vector<bool> is_vague_;
   std::vector<Group> groups_;
   uint32_t keys_;
   uint64_t error_us_;
   uint32_t in_a_row_max_ = 0;
-  mutable bool has_left_out_ = false;  // what would have come beyond that
+  mutable bool has_left_out_ = false;  // True if `in_a_row_max_` has pruned the search.
 };
 
 Search::Search(std::vector<Call> calls, uint32_t keys, uint64_t error_us)
@@ -118,7 +119,7 @@ Search::Search(std::vector<Call> calls, uint32_t keys, uint64_t error_us)
   }
 }
 
-/// Whether a write of unknown outcome may have been there to be seen, and not have stayed.
+/// Returns true if the call may have seen a write of unknown outcome that later disappeared.
 bool Search::may_have_shown(const Call& looked) const {
   return !looked.is_last && std::any_of(calls_.begin(), calls_.end(), [&](const Call& call) {
     const uint64_t lives_us = call.effects.front().lives_us;
@@ -134,14 +135,14 @@ void Search::let_live(Cell& cell, const Call& call, uint64_t lives_us) const {
     cell.over_from_us = cell.over_by_us = Call::kNever;
     return;
   }
-  // The node that it came to set the end by its clock, while the call ran.
+  // The receiving node computed the expiry time from its own clock at some point during the call.
   const uint64_t ended_us = call.is_known() ? call.ended_us : stopped_us(call);
   const uint64_t from_us = call.began_us + lives_us;
   cell.over_from_us = from_us - std::min(from_us, error_us_);
   cell.over_by_us = ended_us + lives_us + error_us_;
 }
 
-/// One effect; false where it can't have happened now, or not with that answer.
+/// Applies one effect. Returns false if the effect or its result is impossible in this state.
 bool Search::apply(const Call& call, const Effect& effect, Cell& cell) const {
   const bool is_known = call.is_known();
   const bool is_there = cell.value.has_value();
@@ -192,7 +193,7 @@ bool Search::apply(const Call& call, bool is_vague, std::vector<Cell>& cells) co
                      [&](const Effect& effect) { return apply(call, effect, cells[effect.key]); });
 }
 
-/// Known calls first, then what may have happened.
+/// Returns the possible next steps, with the known calls first.
 std::vector<Choice> Search::choices(const Place& place) const {
   std::vector<Choice> all;
   uint64_t until_us = Call::kNever;  // the earliest end of a known call that has not happened
@@ -221,7 +222,7 @@ std::vector<Choice> Search::choices(const Place& place) const {
     const Group& group = groups_[i];
     const uint64_t lives_us = group.call->effects.front().lives_us;
     if (lives_us != 0 && stopped_us(*group.call) + lives_us + error_us_ < newest_us) {
-      continue;  // it would be over at once
+      continue;  // The value would expire immediately.
     }
     const auto begun = std::upper_bound(group.began_us.begin(), group.began_us.end(), until_us);
     if (place.used[i] < begun - group.began_us.begin() && newest_us <= group.call->latest_us) {
@@ -274,16 +275,16 @@ uint64_t Search::hash(const Place& place) const {
   return hash;
 }
 
-/// The end of the order that got farthest, and the calls that would have to follow.
+/// Describes the last steps of the longest order, and the calls that cannot follow it.
 std::string Search::stuck(const std::vector<Step>& steps) const {
   constexpr size_t kShown = 6;
-  std::string result = "no order of the requests explains the answers. This one got farthest:";
+  std::string result = "not linearizable. The longest valid order ends with:";
   for (size_t i = steps.size() > kShown ? steps.size() - kShown - 1 : 0; i + 1 < steps.size();
        ++i) {
     const Choice& choice = steps[i].choices[steps[i].next - 1];
     result += "\n    ";
     if (choice.kind == Choice::Kind::kEnd) {
-      result += "the time of key " + std::to_string(choice.number) + " is over";
+      result += "key " + std::to_string(choice.number) + " expires";
     } else {
       result += describe(choice.kind == Choice::Kind::kKnown ? *known_[choice.number]
                                                              : *groups_[choice.number].call);
@@ -302,7 +303,8 @@ std::string Search::stuck(const std::vector<Step>& steps) const {
   return result;
 }
 
-/// Mostly few of unknown outcome happen in a row: an order with few is found soon, if there is one.
+/// Calls of unknown outcome rarely take effect many in a row, so the search first tries small
+/// limits, which is fast.
 OrderFound Search::run() {
   constexpr size_t kStepsMax = 1'000'000;
   OrderFound found;

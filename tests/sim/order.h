@@ -9,25 +9,25 @@
 
 namespace kindred::sim {
 
-/// Where a counter lies that is a part of a hash.
+/// The hash field that holds the counter in the `fields` workload.
 inline constexpr std::string_view kCountedField = "count";
 
-/// One thing that a request does to one key, as Redis would do it alone, and what its client was
-/// told. Values are numbers.
+/// One operation of a request on one key, with the result that the client received in `told`.
+/// Values are numbers.
 struct Effect {
   enum class Kind : uint8_t {
-    kRead,       // told: the value, or none
-    kAdd,        // told: the sum
-    kSet,        // told nothing
-    kSetAbsent,  // SET NX; told 1 or 0, as the next two
+    kRead,  // Returns the value or nil.
+    kAdd,  // Returns the new value.
+    kSet,  // Has no result.
+    kSetAbsent,  // SET NX. This and the next two kinds return 1 or 0.
     kDelete,
     kExpire,
   };
   Kind kind = Kind::kRead;
-  uint32_t key = 0;         // of those that are judged together
-  int64_t value = 0;        // that is added or set
-  uint64_t lives_us = 0;    // of what is set, or from now on; 0: for ever
-  bool is_watched = false;  // nothing of the request happens unless the key has `watched`
+  uint32_t key = 0;  // An index into the keys that are checked together.
+  int64_t value = 0;  // The number to add or set.
+  uint64_t lives_us = 0;  // The TTL to set, or 0 for none.
+  bool is_watched = false;  // If true, the request takes effect only if the key holds `watched`.
   std::optional<int64_t> watched;
   std::optional<int64_t> told;
 
@@ -40,36 +40,39 @@ struct Call {
 
   uint32_t write = 0;  // the oracle's number
   uint32_t client = 0;
-  uint32_t node = 0;  // that it was asked at
+  uint32_t node = 0;  // The node that received the request.
   uint64_t began_us = 0;
-  uint64_t ended_us = kNever;  // kNever: its outcome is unknown, it may happen at any time or never
-  uint64_t latest_us = kNever;  // of one that may happen or not: not once what began later has
-  uint64_t taken_us = 0;        // by its node, which may have been halted; 0: as it began
-  bool is_last = false;         // it sees what is left, once nothing is under way
+  /// kNever means that the outcome is unknown, so the call may take effect at any time or never.
+  uint64_t ended_us = kNever;
+  /// A call of unknown outcome cannot follow a call that began after this time.
+  uint64_t latest_us = kNever;
+  /// When the node started the call, possibly after a pause. 0 means `began_us`.
+  uint64_t taken_us = 0;
+  bool is_last = false;  // True for the final read, after all other calls have ended.
   std::vector<Effect> effects;
-  std::string dot;  // for people
+  std::string dot;  // Used only in failure messages.
 
   bool is_known() const { return ended_us != kNever; }
   bool writes() const;
 };
 
-/// For people: what was asked, where, when, and what was told.
+/// Describes a call and its result for failure messages.
 [[nodiscard]] std::string describe(const Call& call);
 
-/// What was found out about a history.
+/// The result of the linearizability check.
 struct OrderFound {
   enum class Verdict : uint8_t { kExplained, kUnexplained, kTooMany };
   Verdict verdict = Verdict::kExplained;
-  std::string text;    // of kUnexplained: how far an order got, and what does not fit
-  uint64_t at_us = 0;  // where that is
+  /// For kUnexplained, the longest order found and the calls that cannot follow it.
+  std::string text;
+  uint64_t at_us = 0;  // The time at which that order ends.
   size_t farthest_step = 0;
 };
 
-/// Whether there is one order of all calls, each at some moment between its beginning and its end,
-/// in which a single server would have told each client what it was told (linearizability; the
-/// search is that of Wing and Gong, with the memory of Lowe). What only looked is not judged by
-/// what it was told where a write of unknown outcome may have shown and gone again. `error_us`: by
-/// how much a key's end may come early or late.
+/// Checks linearizability: searches for an order of the calls that respects real time and in which
+/// a single server would return the same results. The search is that of Wing and Gong with Lowe's
+/// memoisation. A read-only call is exempt if a write of unknown outcome may have been visible
+/// temporarily. A key may expire up to `error_us` early or late.
 [[nodiscard]] OrderFound find_order(std::vector<Call> calls, uint32_t keys, uint64_t error_us);
 
 }  // namespace kindred::sim

@@ -81,7 +81,7 @@ void choose_faults(Plan& plan, Prng& prng) {
   plan.doubt_every_ms = every(3, 1'000, 6'000);
   plan.flush_every_ms = every(8, 8'000, 20'000);
   if (prng.one_in(6)) {
-    // Copies are filling most of the time, and their sources come and go.
+    // Keep replicas bootstrapping most of the time, while their sources crash and restart.
     plan.lossy_every_ms = 600;
     plan.crash_every_ms = 900;
     plan.drop_chance = 60'000;
@@ -91,7 +91,7 @@ void choose_faults(Plan& plan, Prng& prng) {
   plan.store_refusal_chance = prng.one_in(4) ? 2'000 : 0;
 }
 
-/// More nodes than copies, of which many are down at a time.
+/// Sometimes enables sloppy quorums, with more than N nodes and often several of them down.
 void choose_sloppy(Plan& plan, Prng& prng) {
   plan.quorum.is_sloppy = plan.quorum.write == 2 && prng.one_in(3);
   if (!plan.quorum.is_sloppy) {
@@ -110,8 +110,8 @@ void choose_sloppy(Plan& plan, Prng& prng) {
   }
 }
 
-/// Half of the keys go by rules of their own: other quorums, no registers, a resolver. W stays 2 at
-/// least: what one copy alone acknowledged goes with it.
+/// Sometimes gives keys their own keyspace settings: other quorums, no registers, or a resolver. W
+/// stays at least 2, because a write on only one replica is lost with that replica.
 void choose_rules(Plan& plan, Prng& prng) {
   const bool is_usual = plan.quorum.read == 2 && plan.quorum.write == 2 && !plan.quorum.is_sloppy;
   if (!is_usual || !prng.one_in(3)) {
@@ -136,8 +136,8 @@ void choose_rules(Plan& plan, Prng& prng) {
   }
 }
 
-/// Some keys get more or fewer copies meanwhile, with quorums that are strict of any number of up
-/// to five. Of two copies, one that is lost leaves the other.
+/// Sometimes changes the N of keys during the run. R = W = 3 is strict for any N up to 5. N stays
+/// at least 2, so that one replica can be lost.
 void choose_copies(Plan& plan, Prng& prng) {
   const bool is_usual = plan.quorum.read == 2 && plan.quorum.write == 2;
   if (!is_usual || !prng.one_in(3)) {
@@ -166,7 +166,7 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
     choose_faults(plan, prng);
   }
   if (plan.quorum.write == 1) {
-    // One acknowledgement is one copy: losing it loses the write, as was asked for.
+    // With W = 1, losing one replica legitimately loses acknowledged writes.
     plan.lossy_every_ms = 0;
     if (plan.durability == Durability::kMemory) {
       plan.durability = Durability::kSynced;
@@ -201,7 +201,8 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
     plan.reap_every_ms = static_cast<uint32_t>(reaping.between(100, 1'500));
     plan.tombstone_grace_ms = reaping.between(50, 2'000);
   }
-  // A node's usual trees are far larger than the keys need here, and half of a run's time.
+  // Merkle trees of the default size are far larger than these few keys need, and would take half
+  // of the run time.
   plan.tree_bytes_max = seed % 32 == 0 ? size_t{64} << 20 : size_t{256} << 10;
   return plan;
 }
@@ -211,7 +212,7 @@ void add_ring_changes(Plan& plan) {
   plan.ring_change_every_ms = static_cast<uint32_t>(prng.between(1'000, 5'000));
   plan.spare_nodes = static_cast<uint32_t>(prng.between(1, 3));
   if (plan.is_peaceful() && prng.one_in(2)) {
-    // Grown from one or two, fewer than there are to be copies.
+    // Grow the cluster from one or two nodes, which is fewer than N.
     plan.founding = Founding::kTogether;
     plan.nodes = static_cast<uint32_t>(prng.between(1, 2));
     plan.shards.resize(plan.nodes, 1);
@@ -221,7 +222,7 @@ void add_ring_changes(Plan& plan) {
     plan.shards.push_back(prng.one_in(3) ? 2 : 1);
   }
   if (plan.is_peaceful() && prng.one_in(2)) {
-    // Else hardly a timeout is longer than what slow messages and disks may take.
+    // With longer delays, slow messages and disks could excuse almost any timeout.
     plan.slow_us_max = 30'000;
     plan.stall_us_max = 30'000;
   }

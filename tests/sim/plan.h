@@ -10,30 +10,30 @@
 
 namespace kindred::sim {
 
-/// What clients do with a key, so that what must hold for it can be said.
+/// The commands that clients use on a key, which determine the invariants that can be checked.
 enum class KeyClass : uint8_t {
-  kMixed,       // everything
+  kMixed,  // The commands of both kVersions and kRegister, and SET NX
   kVersions,    // DPUT, DDEL, DGET
   kRegister,    // SET, DEL, GET
   kCounter,     // INCR, GET
   kLog,         // APPEND, GET
-  kExpiry,      // SET, DPUT, EXPIRE, PERSIST, GET; times far ahead
+  kExpiry,  // SET, DPUT, EXPIRE, PERSIST, GET, with distant expiry times
   kShortLived,  // SET and SET NX with a time to live of seconds, GET
-  kContested,   // of a contest, judged by what its clients are told
-  kElements,    // the same, a hash or list: its versions stand beside each other by design
-  kRegrouped,   // of a contest, and carried from place to place: the oracle does not follow that
+  kContested,  // A string of a contention workload, checked by its replies
+  kElements,  // A collection of a contention workload, whose versions coexist by design
+  kRegrouped,  // A workload key that migrates, which the oracle does not track
 };
 
-/// Keys for which clients contend with requests that depend on what is there.
+/// A contention workload: a few keys on which clients run competing atomic commands.
 struct Contest {
   enum class Kind : uint8_t {
     kCounter,
-    kFieldCounter,  // one in a field of a hash
-    kResetCounter,  // which is also set, deleted and given an end
+    kFieldCounter,  // a counter in a hash field
+    kResetCounter,  // a counter that is also set, deleted and given a TTL
     kLock,
-    kAccounts,  // of one partition, with transfers between them
-    kScripts,   // the same, by scripts too
-    kCart,      // a hash or set to which is added, and from which is taken
+    kAccounts,  // transfers between accounts in one partition
+    kScripts,  // like kAccounts, with scripts as well as transactions
+    kCart,  // a hash or set whose fields are added and removed
     kQueue,     // a list, set, sorted set or stream of jobs, each of which is taken once
     kMoves,     // lists of one partition: jobs move from the first to the others
     kBoard,     // a sorted set whose scores change
@@ -44,18 +44,18 @@ struct Contest {
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
   uint32_t keys = 1;
-  uint8_t type = kTypeString;  // of its keys
+  uint8_t type = kTypeString;  // The data type of the keys.
 };
 
-/// How the nodes find each other.
+/// The conditions under which the cluster forms.
 enum class Founding : uint8_t {
   kTogether,
   kOneLate,
-  kSeedNeverThere,  // one names a seed that is nobody's, until it is started without it
-  kDisturbed,       // nodes die meanwhile, some with their directory
+  kSeedNeverThere,  // One node lists a nonexistent seed until it is restarted without it.
+  kDisturbed,  // Nodes crash during formation, and some lose their data directory.
 };
 
-/// One seed's world. Chances are per million.
+/// The parameters of one run, derived from its seed. Probabilities are in parts per million.
 struct Plan {
   uint64_t seed = 0;
   uint32_t seconds = 30;
@@ -63,86 +63,91 @@ struct Plan {
   uint32_t nodes = 3;
   uint32_t replicas = 3;
   uint32_t partitions = 16;
-  std::vector<uint32_t> shards;  // of each node
+  std::vector<uint32_t> shards;  // The number of shards of each node.
   QuorumDefaults quorum;
   Durability durability = Durability::kSynced;
   uint32_t request_timeout_ms = 500;
   std::vector<KeyClass> keys;
-  std::vector<Keyspace> rules;  // of each key, or none at all; without their patterns
+  /// The keyspace settings of each key, without patterns. May be empty.
+  std::vector<Keyspace> rules;
   uint32_t clients = 4;
   uint64_t think_us_max = 40'000;
 
-  // Clients that contend, beside the others or alone.
+  // The contention workloads, which run beside the default clients or alone.
   std::vector<Contest> contests;
   uint32_t contest_clients = 0;
   uint64_t contest_think_us_max = 40'000;
-  bool contest_keeps_node = false;      // each asks one node as long as that answers
-  uint32_t contest_rush_percent = 100;  // of the time; else they pause for much longer
-  uint32_t jobs_max = 20;               // about so many wait in a queue
-  /// Contested keys go through so many places, as their keyspace is put together in other ways.
+  bool contest_keeps_node = false;  // If true, a client uses one node until a request fails.
+  /// The share of time in which clients send bursts of requests.
+  uint32_t contest_rush_percent = 100;
+  uint32_t jobs_max = 20;  // The approximate maximum length of a queue.
+  /// The number of locations that each workload key passes through as its keyspace's colocation
+  /// rule changes.
   uint32_t places = 1;
   uint32_t lock_ms_max = 1'000;
-  bool is_calmed = false;  // nothing fails, so that nothing need
+  bool is_calmed = false;  // If true, there are no faults, so every request must succeed.
 
   Founding founding = Founding::kTogether;
-  uint64_t founding_spread_us = 50'000;  // between the nodes' first starts
+  uint64_t founding_spread_us = 50'000;  // The initial nodes start within this time.
 
   // Network.
   uint64_t delay_us = 300;
   uint64_t delay_spread_us = 1000;
-  uint64_t slow_chance = 2'000;  // of a message that takes up to slow_us_max
+  uint64_t slow_chance = 2'000;  // The chance that a message is delayed by up to `slow_us_max`.
   uint64_t slow_us_max = 300'000;
   uint64_t drop_chance = 0;
   uint64_t duplicate_chance = 0;
-  uint64_t garble_chance = 0;  // of a frame of which a bit is turned
+  uint64_t garble_chance = 0;  // The chance that one bit of a frame is flipped.
 
   // Engines.
   uint64_t load_pending_chance = 50'000;
   uint64_t load_failure_chance = 0;
   uint64_t store_failure_chance = 0;
   uint64_t store_refusal_chance = 0;
-  bool stores_in_groups = false;  // all that waits is stored or fails as one; else key by key
+  bool stores_in_groups = false;  // If true, all pending stores succeed or fail together.
   uint64_t sync_us_max = 3'000;
+  /// The longest disk stall. One store in 200 stalls, as does one in 20 loads and node record
+  /// writes.
   uint64_t stall_us_max =
-      500'000;  // of one store in 200; one load or node record in 20 takes most of it
+      500'000;
 
   // Clocks, in ms.
   int64_t clock_skew_ms_max = 0;
   bool clocks_jump = false;
 
-  // Anti-entropy: a cycle every so many ms, 0: none; and whether it alone makes copies equal at the
-  // end, before anything is read.
+  // The interval between anti-entropy cycles, or 0 for none. If `heals_by_exchange` is set,
+  // anti-entropy alone must make the replicas equal at the end, before any read repair.
   uint32_t exchange_every_ms = 0;
   bool heals_by_exchange = false;
 
-  // Reaping: a cycle every so many ms, 0: none; of what is dead for so long.
+  // The interval between reap cycles, or 0 for none, and the minimum age of a reaped tombstone.
   uint32_t reap_every_ms = 0;
   uint64_t tombstone_grace_ms = 86'400'000;
 
-  // Faults, one every so many ms on average; 0: never.
+  // The mean interval between faults of each kind. 0 disables the fault.
   uint32_t cut_every_ms = 0;
   uint32_t crash_every_ms = 0;
-  uint32_t stop_every_ms = 0;  // in order
+  uint32_t stop_every_ms = 0;  // clean shutdown
   uint32_t machine_crash_every_ms = 0;
   uint32_t lossy_every_ms = 0;         // wiped or restored directory, damaged record
   uint32_t disk_trouble_every_ms = 0;  // a device that is full or read-only for a while
   uint32_t pause_every_ms = 0;
-  bool hangs = false;           // a node stands still for 40 s, once; in runs long enough for it
-  uint32_t doubt_every_ms = 0;  // a link that breaks without cause
+  bool hangs = false;  // If true, one node freezes for 40 s. Only long runs do this.
+  uint32_t doubt_every_ms = 0;  // a connection reset between healthy nodes
   uint32_t flush_every_ms = 0;
-  size_t tree_bytes_max = 0;            // of a node
+  size_t tree_bytes_max = 0;  // The memory limit for a node's Merkle trees.
   uint32_t ring_change_every_ms = 0;    // nodes join, leave, are removed or replaced
-  uint32_t copies_change_every_ms = 0;  // keyspaces get an n of their own, or lose it
-  uint32_t spare_nodes = 0;             // that may join
+  uint32_t copies_change_every_ms = 0;  // a keyspace's N is set or cleared
+  uint32_t spare_nodes = 0;  // The number of extra nodes that may join.
 
   static constexpr uint64_t kHangUs = 40'000'000;
   static constexpr uint32_t kSecondsToHang = 60;
 
   uint64_t hint_ttl_ms = 10'800'000;
 
-  /// Keys before those of contests.
+  /// Returns the number of keys that the default clients use. They precede the workload keys.
   size_t common_keys() const { return contests.empty() ? keys.size() : contests.front().first_key; }
-  /// Where a contest's key lies after so many regroupings.
+  /// Returns the number of a workload key after `place` key migrations.
   uint32_t key_at_place(uint32_t key, uint32_t place) const {
     return key + place * static_cast<uint32_t>(keys.size() - common_keys()) / places;
   }
@@ -156,29 +161,29 @@ struct Plan {
   std::string_view resolver(uint32_t key) const {
     return rules.empty() ? kResolverLww : std::string_view(rules[key].resolver);
   }
-  /// R + W > N and 2W > N: acknowledged registers of the key keep their real-time order, where
-  /// quorums are sloppy those whose quorums primaries met alone.
+  /// Returns true if R + W > N and 2W > N, so that acknowledged register writes keep their
+  /// real-time order. With sloppy quorums, that holds only for quorums of primaries.
   bool is_strict(uint32_t key) const {
     return read_quorum(key) + write_quorum(key) > replicas && 2 * write_quorum(key) > replicas;
   }
-  /// Operators ask for changes that a majority of members has to agree on.
+  /// Returns true if the run includes configuration changes, which need a majority of the members.
   bool changes_document() const {
     return ring_change_every_ms != 0 || copies_change_every_ms != 0 || places > 1;
   }
-  /// No node, link or device fails; what members want may change.
+  /// Returns true if no node, connection or disk fails. The membership may still change.
   bool is_peaceful() const {
     return cut_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            doubt_every_ms == 0 && store_failure_chance == 0 && store_refusal_chance == 0 &&
            load_failure_chance == 0 && disk_trouble_every_ms == 0;
   }
-  /// How long a request that depends on what is there may take where nothing fails: two trips, with
-  /// two loads and two stores that stall.
+  /// Returns the longest time that an atomic command may take without faults: two round trips, two
+  /// stalled loads and two stalled stores.
   uint64_t contest_answer_us_max() const {
     return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max;
   }
-  /// What fails in time fails for no reason: no frame is lost, or late by more than a request
-  /// waits.
+  /// Returns true if requests have no reason to fail: there are no faults, and no frame is lost or
+  /// delayed beyond the request timeout.
   bool must_serve() const {
     return is_peaceful() && drop_chance == 0 && garble_chance == 0 &&
            slow_us_max < request_timeout_ms * 1000ULL;
@@ -186,9 +191,10 @@ struct Plan {
 };
 
 [[nodiscard]] Plan make_plan(uint64_t seed, uint32_t seconds);
-/// Lets clients contend for keys, mostly instead of what others do. Has chance of its own.
+/// Adds contention workloads, which usually replace the default clients. Uses a separate random
+/// stream.
 void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds);
-/// Lets nodes join, leave, be removed and replaced meanwhile.
+/// Makes nodes join, leave, be removed and be replaced during the run.
 void add_ring_changes(Plan& plan);
 [[nodiscard]] std::string describe(const Plan& plan);
 

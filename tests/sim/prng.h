@@ -6,8 +6,8 @@
 
 namespace kindred::sim {
 
-/// All chance of a simulation: splitmix64 (Steele, Lea, Flood, OOPSLA 2014). The same seed gives
-/// the same run on every machine.
+/// The simulator's random number generator, splitmix64 (Steele, Lea, Flood, OOPSLA 2014). The same
+/// seed gives the same run on every machine.
 class Prng {
  public:
   explicit Prng(uint64_t seed = 0) : state_(seed) {}
@@ -29,11 +29,11 @@ class Prng {
   uint64_t state_;
 };
 
-/// What chance is drawn for. Each has a stream of its own, so that a new kind of fault leaves the
-/// draws of the others alone.
+/// The purpose of a random number. Each purpose has its own stream, so adding a kind of fault does
+/// not change the other streams.
 enum class Chance : uint8_t { kWorld, kNetwork, kEngine, kThreads, kFaults, kOperator, kKeyspaces };
 
-/// All streams of one seed. Clients have their own.
+/// The random streams of one seed. Clients have separate generators.
 class Streams {
  public:
   explicit Streams(uint64_t seed) {

@@ -22,7 +22,7 @@ struct Program {
     std::function<bool(const std::vector<Outcome>& earlier, Operation* operation)> compute = {};
     /// WATCH: the program is rolled back unless the key has this fingerprint.
     std::optional<uint64_t> fingerprint = {};
-    uint64_t suspend_us = 0;  // after the operation
+    uint64_t suspend_us = 0;  // How long the program is suspended after the operation.
     bool may_retry = false;   // every second attempt returns kRetry after the operation
   };
   std::vector<Step> steps;
@@ -50,7 +50,7 @@ class ProgramRun final : public Procedure {
   SimNode& node_;
   const Program& program_;
   const uint16_t partition_;
-  const uint64_t routed_hash_;  // of the key that the router has migrated
+  const uint64_t routed_hash_;  // The hash of the key that the router has migrated.
   std::vector<KeyRef> declared_;
   std::vector<Outcome> outcomes_;
   uint64_t suspended_until_us_ = 0;

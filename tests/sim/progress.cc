@@ -7,7 +7,7 @@ namespace kindred::sim {
 
 namespace {
 
-/// A line a fact: a word, then its values.
+/// Reads one line, which consists of a keyword and its values.
 bool read_line(std::istream& stream, Progress* progress) {
   std::string word;
   if (!(stream >> word)) {
@@ -48,17 +48,17 @@ std::string take_up(const std::string& file, Progress* progress) {
   while (read_line(stream, &found)) {
   }
   if (!stream.eof()) {
-    return file + " is no file of a run's progress";
+    return file + " is not a valid progress file";
   }
   if (found.first_seed != progress->first_seed || found.seeds != progress->seeds ||
       found.seconds != progress->seconds) {
-    return file + " is of another run: --first-seed " + std::to_string(found.first_seed) +
+    return file + " belongs to another run: --first-seed " + std::to_string(found.first_seed) +
            " --seeds " + std::to_string(found.seeds) + " --seconds " +
            std::to_string(found.seconds);
   }
   if (found.commit != progress->commit) {
-    return file + " is of commit " + found.commit + ", this is " + progress->commit +
-           ": a seed means something else there";
+    return file + " was written by commit " + found.commit + ", but this build is " + progress->commit +
+           "; seeds are not comparable across commits";
   }
   *progress = std::move(found);
   return "";

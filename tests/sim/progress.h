@@ -7,7 +7,7 @@
 
 namespace kindred::sim {
 
-/// How far a long run has come, so that it can be taken up again.
+/// The progress of a long run, saved so that the run can be resumed.
 struct Progress {
   std::string commit;
   uint64_t first_seed = 0;
@@ -18,11 +18,12 @@ struct Progress {
   std::map<std::string, uint64_t> probes;
 };
 
-/// Goes on from `file`: fills in what was done there. A file that is not there is a run that has
-/// not begun. Else what is wrong: it is unreadable, or of another run or another build.
+/// Loads saved progress from `file`. A missing file means that the run has not begun. Returns an
+/// error message if the file is malformed or belongs to another run or commit, and otherwise an
+/// empty string.
 [[nodiscard]] std::string take_up(const std::string& file, Progress* progress);
 
-/// Replaces `file` as a whole.
+/// Saves the progress by replacing `file` atomically.
 [[nodiscard]] bool write_down(const std::string& file, const Progress& progress);
 
 }  // namespace kindred::sim

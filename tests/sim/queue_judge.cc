@@ -35,7 +35,7 @@ std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_
 void QueueJudge::pushed(const Call& call, const std::vector<std::string>& jobs) {
   pushed_ += call.is_known() ? jobs.size() : 0;
   for (const std::string& job : jobs) {
-    // One that was taken before its client was told that it is there is known already.
+    // The job already has an entry if it was popped before its push was acknowledged.
     Job& its = jobs_[job];
     its.pushed = call;
     its.place = jobs_of_client_[call.client]++;
@@ -48,7 +48,7 @@ void QueueJudge::took(const Call& call, const std::vector<std::string>& jobs, si
   for (size_t i = 0; i < jobs.size(); ++i) {
     Job& job = jobs_[jobs[i]];
     if (job.is_taken && flaw_.empty()) {
-      flaw_ = jobs[i] + " was taken twice:\n    " + describe(job.taken) + "\n    " + describe(call);
+      flaw_ = jobs[i] + " was popped twice:\n    " + describe(job.taken) + "\n    " + describe(call);
     }
     job.is_taken = true;
     job.taken = call;
@@ -83,7 +83,7 @@ std::string QueueJudge::check_left(const Jobs& jobs) const {
       return "a queue has " + name + ", which nobody pushed";
     }
     if (job->second.is_taken) {
-      return "a queue has " + name + ", which was taken:\n    " + describe(job->second.taken);
+      return "a queue has " + name + ", which was popped:\n    " + describe(job->second.taken);
     }
   }
   return {};
@@ -95,11 +95,11 @@ std::string QueueJudge::check_lost(const Jobs& jobs) const {
   std::string one;
   for (const auto& [name, job] : jobs) {
     if (job.is_taken && job.pushed.began_us == 0) {
-      return "a queue gave " + name + ", which nobody pushed";
+      return "a queue returned " + name + ", which nobody pushed";
     }
     if (job.pushed.is_known() && !job.is_taken && !left.contains(name)) {
       ++lost;
-      one = name + ", which nobody took:\n    " + describe(job.pushed);
+      one = name + ", which was never popped:\n    " + describe(job.pushed);
     }
   }
   return lost > may_be_taken_ ? "a queue lost " + one : std::string();
@@ -107,7 +107,7 @@ std::string QueueJudge::check_lost(const Jobs& jobs) const {
 
 namespace {
 
-/// Whether one client pushed the first before the second, which says so in its place.
+/// Returns true if one client pushed both jobs, and the first must precede the second in the queue.
 bool is_before(const Call& first, const Call& second, bool is_first_in_call, uint64_t error_us) {
   if (first.client != second.client) {
     return false;
@@ -119,9 +119,10 @@ bool is_before(const Call& first, const Call& second, bool is_first_in_call, uin
 
 }  // namespace
 
-/// Of two jobs of one client the later is not taken earlier.
+/// Checks that each client's jobs are popped in the order in which they were pushed.
 std::string QueueJudge::check_turns(const Jobs& jobs, bool is_sure, uint64_t error_us) const {
-  std::map<uint32_t, std::vector<const Jobs::value_type*>> taken;  // by who pushed them
+  // The popped jobs, by the client that pushed them.
+  std::map<uint32_t, std::vector<const Jobs::value_type*>> taken;
   for (const auto& job : jobs) {
     if (job.second.is_taken) {
       taken[job.second.pushed.client].push_back(&job);
@@ -138,7 +139,7 @@ std::string QueueJudge::check_turns(const Jobs& jobs, bool is_sure, uint64_t err
       const bool is_late = together ? first.taken_as > second.taken_as
                                     : is_sure && second.taken.ended_us < first.taken.began_us;
       if (is_late) {
-        return "a queue gave " + second_name + " before " + first_name +
+        return "a queue returned " + second_name + " before " + first_name +
                ", which was pushed first:\n    " + describe(second.taken) + "\n    " +
                describe(first.taken);
       }
@@ -147,10 +148,11 @@ std::string QueueJudge::check_turns(const Jobs& jobs, bool is_sure, uint64_t err
   return {};
 }
 
-/// In every view the jobs of one client stand as they were pushed.
+/// Checks that every read shows each client's jobs in the order in which they were pushed.
 std::string QueueJudge::check_views(const Jobs& jobs, uint64_t error_us) const {
   for (const std::vector<std::string>& view : views_) {
-    std::map<uint32_t, const Jobs::value_type*> latest;  // that began, of each client
+    // Each client's most recently pushed job so far.
+    std::map<uint32_t, const Jobs::value_type*> latest;
     for (const std::string& name : view) {
       const auto job = jobs.find(name);
       if (job == jobs.end()) {
@@ -170,8 +172,7 @@ std::string QueueJudge::check_views(const Jobs& jobs, uint64_t error_us) const {
   return {};
 }
 
-/// There is an order of all jobs that every view keeps to: taking off what stands behind nothing
-/// else, again and again, comes to the end (Kahn 1962).
+/// Checks that all reads agree on one order of the jobs, by topological sorting (Kahn 1962).
 std::string QueueJudge::check_one_order() const {
   struct Place {
     const std::string* name = nullptr;

@@ -17,34 +17,34 @@ inline constexpr std::string_view kGroup = "workers";
 /// The jobs that wait in a queue of that type, in their order.
 [[nodiscard]] std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_ms);
 
-/// Judges one queue: a list at whose end clients push jobs, each once, and from whose beginning
-/// they take them.
+/// Checks a job queue. Clients push unique jobs at its tail and pop them from its head.
 class QueueJudge {
  public:
-  /// What became of a request. Those that were refused are not told.
+  /// Records a push. Refused requests are not recorded.
   void pushed(const Call& call, const std::vector<std::string>& jobs);
-  /// `jobs`: what the client was told. Of a request of unknown outcome: how many it may have taken.
+  /// Records a pop that returned `jobs`. If its outcome is unknown, it may have removed up to
+  /// `most` jobs.
   void took(const Call& call, const std::vector<std::string>& jobs, size_t most);
-  /// All that a client, or at the end every copy, was shown.
+  /// Records the result of a read of the whole queue.
   void seen(std::vector<std::string> jobs) { views_.push_back(std::move(jobs)); }
-  /// Of each of its keys.
+  /// Records the final contents of one of the queue's keys.
   void found(std::vector<std::string> jobs);
-  /// So many jobs wait at least.
+  /// Returns a lower bound on the number of waiting jobs.
   size_t waiting() const { return pushed_ - std::min(pushed_, taken_ + may_be_taken_); }
 
-  /// What is wrong, for people; empty: nothing. `error_us`: how much earlier a job of a client may
-  /// have been stamped than its last one, as nobody knew of that.
+  /// Describes a violation of FIFO order, or returns an empty string. Clock error may reorder two
+  /// pushes of one client that are less than `error_us` apart.
   [[nodiscard]] std::string check_order(bool is_sure, uint64_t error_us) const;
-  /// The same of what holds in any order: no job is lost, made up, or there twice.
+  /// Describes a job that was lost, duplicated or never pushed, or returns an empty string.
   [[nodiscard]] std::string check_each_once() const;
 
  private:
   struct Job {
     Call pushed;
-    size_t place = 0;  // among the jobs of its client
+    size_t place = 0;  // The job's position among those that its client pushed.
     bool is_taken = false;
     Call taken;
-    size_t taken_as = 0;  // which of those that were taken together
+    size_t taken_as = 0;  // The job's position in the reply to the pop.
   };
   using Jobs = std::map<std::string, Job>;
 
@@ -56,9 +56,9 @@ class QueueJudge {
 
   Jobs jobs_;
   std::map<uint32_t, size_t> jobs_of_client_;
-  size_t pushed_ = 0;  // as clients were told
+  size_t pushed_ = 0;  // The number of jobs in acknowledged pushes.
   size_t taken_ = 0;
-  size_t may_be_taken_ = 0;  // by requests of unknown outcome
+  size_t may_be_taken_ = 0;  // The number of jobs that pops of unknown outcome may have removed.
   std::vector<std::vector<std::string>> views_;
   std::vector<std::string> left_;
   std::string flaw_;

@@ -8,7 +8,7 @@ namespace kindred::sim {
 
 namespace {
 
-/// None; then TOGETHER 1; then TOGETHER 0.
+/// Returns the keyspaces after `place` migrations: none, then TOGETHER 1, then TOGETHER 0.
 Keyspaces keyspaces_at(uint32_t place) {
   Keyspace keyspace;
   keyspace.pattern = "key:*";
@@ -98,7 +98,7 @@ bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
   return false;
 }
 
-/// By mail, so behind the document that the router goes by.
+/// Uses the mailbox, so that the shard first installs the configuration that the router used.
 void SimRouting::send(ClientToken token, const Operation& operation) {
   if (token < kFirstRouterToken) {
     sent_.insert(token);
@@ -149,7 +149,7 @@ void SimRouting::tell_state(uint64_t epoch, MembersState* state) const {
   }
 }
 
-/// Not over the network: each member is looked at, at a moment of its own.
+/// Inspects each member directly at a random time, instead of using the simulated network.
 void SimRouting::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
   SimCluster& cluster = node_.cluster();
   const uint64_t trip_us = cluster.plan().delay_us + cluster.plan().delay_spread_us;

@@ -12,13 +12,13 @@ namespace kindred::sim {
 
 class SimNode;
 
-/// The full key of a contest's key after so many regroupings.
+/// Returns the full key of a workload key after `place` key migrations.
 [[nodiscard]] std::string key_at_place(std::string_view name, uint32_t place);
-/// How many regroupings have begun to carry keys.
+/// Returns the number of key migrations that have begun to move keys.
 [[nodiscard]] uint32_t place_by(const ClusterDocument& document);
 
-/// Drives a node's router and regrouper as server/node does, and asks for the next regrouping now
-/// and then. Lives as long as the node's process.
+/// Drives a node's key routing and key migration as the server does, and occasionally starts the
+/// next migration. It lives as long as the node's process.
 class SimRouting final : private RoutePorts, private RegrouperPorts {
  public:
   SimRouting(SimNode& node, NodeId self);
@@ -30,7 +30,7 @@ class SimRouting final : private RoutePorts, private RegrouperPorts {
     return router_.carrier().has_carried(std::string(key.key));
   }
   bool is_idle() { return regrouper_.is_idle(); }
-  /// True where it is the carrier's, and no client's.
+  /// Consumes the answer and returns true if it belongs to key migration instead of a client.
   [[nodiscard]] bool takes_answer(ClientToken token, Outcome& outcome);
 
  private:
@@ -59,7 +59,7 @@ class SimRouting final : private RoutePorts, private RegrouperPorts {
   KeyRouter router_;
   Regrouper regrouper_;
   std::set<NodeId> up_;
-  std::set<ClientToken> sent_;  // of clients, not answered yet
+  std::set<ClientToken> sent_;  // The client requests that have not been answered yet.
   bool is_tick_due_ = false;
 };
 

@@ -16,7 +16,7 @@ inline constexpr uint32_t kLeaderOnlyKey = 2;
 inline constexpr uint32_t kListKey = 3;
 inline constexpr uint32_t kSerialKeys = 4;
 
-/// Collects the history of one set of such keys, and checks it at the end of the run.
+/// Collects the history of the `serial` workload and checks it at the end of the run.
 class SerialChecker {
  public:
   uint64_t next_id() { return ++last_id_; }

@@ -361,9 +361,11 @@ class SerialSearch {
   /// The beginning of a serial order.
   struct Prefix {
     SerialModel model;
-    size_t started = 0;             // so many required transactions began before the first deadline
-    std::vector<size_t> open = {};  // those of them that are not ordered yet, by deadline
-    size_t tried = 0;               // of `open`
+    // The number of required transactions that began before the first deadline.
+    size_t started = 0;
+    // The started transactions that are not ordered yet, sorted by deadline.
+    std::vector<size_t> open = {};
+    size_t tried = 0;  // The number of entries of `open` that have been tried.
   };
 
   const Required& at(size_t index) const { return history_.required[index]; }

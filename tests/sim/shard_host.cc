@@ -14,7 +14,7 @@ namespace kindred::sim {
 
 namespace {
 
-/// How long what a read has met may matter: to what is repaired after it, by who stood still too.
+/// How long the writes that a read has seen are remembered, for the read repair that may follow.
 constexpr uint64_t kReadingKeptUs = 5'000'000;
 
 }  // namespace
@@ -34,7 +34,7 @@ void ShardHost::start_reaping() {
   end();
 }
 
-/// Begins cycles of some background work from time to time, until the run's end.
+/// Calls `start` at random intervals until the healing phase begins.
 void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
   const uint64_t every_us = uint64_t{every_ms} * 1000;
   if (every_us == 0) {
@@ -94,7 +94,7 @@ KeyRef ShardHost::key_at(uint32_t place) const {
   return key;
 }
 
-/// The engine refused what loads showed until now.
+/// Reports that the engine failed to store a record that loads had already returned.
 void ShardHost::lost(uint32_t place, const State& lost, const State& shown) {
   begin(Step{});
   shard_.lost(key_at(place), /*was_promised=*/false, lost, &shown, node_.now());
@@ -174,7 +174,8 @@ void ShardHost::loaded(StoreToken token, uint32_t place) {
     status = LoadStatus::kFailed;
     state = State();
   }
-  const std::string bytes = kept.visible.bytes;  // the step may store the key
+  // Copied because the step may overwrite the record.
+  const std::string bytes = kept.visible.bytes;
   if (status == LoadStatus::kLoaded) {
     (void)decode_record(key, bytes, &state);
   }
@@ -214,7 +215,7 @@ void ShardHost::tick() {
     if (place != reading_.end()) {
       const uint64_t began_us = place->second.began_us;
       if (began_us + kept_us + cluster_.paused_since(began_us) > now_us) {
-        break;  // it may go on yet
+        break;  // The read may still be running.
       }
     }
     reading_.erase(reading_order_.front());
@@ -243,7 +244,7 @@ LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
   return read_record(key, kept, state);
 }
 
-/// A record of which a bit was turned must be noticed as damaged, whichever it is.
+/// Flips a random bit of a damaged record, and checks that decoding detects it.
 LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State* state) {
   if (kept.is_damaged) {
     std::string bytes = kept.visible.bytes;
@@ -253,7 +254,7 @@ LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State*
     const uint64_t bit = cluster_.prng(Chance::kEngine).below(bytes.size() * 8);
     bytes[bit / 8] = static_cast<char>(bytes[bit / 8] ^ (1 << bit % 8));
     if (decode_record(key, bytes, state)) {
-      cluster_.oracle().fail("a record with a bit turned is taken for sound");
+      cluster_.oracle().fail("a flipped bit in a record was not detected");
     }
     return LoadStatus::kCorrupt;
   }
@@ -278,7 +279,7 @@ void ShardHost::load(const KeyRef& key, StoreToken token) {
       waiting.brought = join(waiting.brought, met);
     }
   }
-  // This node may be handing a hint over to itself, which is gone before the load ends.
+  // The node may be delivering a hint to itself, and that hint may be gone before the load ends.
   for (uint32_t place = 0; place < node_.disk().size(); ++place) {
     if (node_.disk().key_of(place) == index && node_.disk().target_of(place) != 0) {
       waiting.brought = join(waiting.brought, node_.disk().at(place).visible.met);
@@ -335,7 +336,8 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     cause.met = join(cause.met, reverted->second.met);
   }
   if (is_hint && TableId::kind_of(token) == IdKind::kReplica) {
-    cause.met = join(cause.met, sent_of_key_[index]);  // such a record, kept here in the end
+    // The hint may hold a record that this node sent earlier.
+    cause.met = join(cause.met, sent_of_key_[index]);
   }
   for (const auto& [entry_key, met] : range_ghosts_) {
     if (entry_key == index) {
@@ -376,13 +378,13 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     (void)decode_record(key, kept.visible.bytes, &gone);
     cluster_.oracle().reaped(index, gone, kept.visible.met, cluster_.queue().now_us());
   }
-  // What a copy that is emptied had met is lost with it.
+  // An erased replica or hint forgets the writes that it had seen.
   const bool forgets = state.never_written() && (is_hint || copy.empties_to != 0);
   kept.visible = forgets ? KeptRecord{} : std::move(next);
   return keep(disk_place, durability, token);
 }
 
-/// The disk keeps whole records.
+/// The simulated disk stores only complete records, so the change is applied here.
 StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
                              Durability durability, StoreToken token) {
   cluster_.probes().add("collection_amended");
@@ -396,7 +398,7 @@ StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
   return store(key, encode(key, state), durability, token);
 }
 
-/// No key's: only its bytes are kept.
+/// Stores an internal record, such as a log record or a reap round mark.
 StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record,
                                       Durability durability, StoreToken token) {
   const uint32_t place = place_of(key);
@@ -433,7 +435,7 @@ void ShardHost::count_existing(uint32_t place, const State& state) {
   (void)shard_.count_existing(key_at(place), state, node_.now());
 }
 
-/// What is visible at the place goes to the engine's log.
+/// Writes the visible record at this index to the engine's log.
 StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreToken token) {
   const Plan& plan = cluster_.plan();
   Prng& prng = cluster_.prng(Chance::kEngine);
@@ -529,7 +531,8 @@ void ShardHost::quarantine(const KeyRef& key) {
   kept.visible = KeptRecord{};
   node_.count_is_exact = false;
   if (cluster_.plan().durability != Durability::kMemory) {
-    node_.disk().log_now(place_of(KeyRef::round_mark(key.partition, partitions_)));  // one batch
+    // The round mark and the removal are written in one batch.
+    node_.disk().log_now(place_of(KeyRef::round_mark(key.partition, partitions_)));
   }
   node_.disk().log(index, KeptRecord{});
   if (cluster_.trace().on()) {
@@ -567,11 +570,11 @@ void ShardHost::reply(ClientToken token, Outcome&& outcome) {
   node_.answer(token, std::move(outcome), [&](uint32_t key) { return answer_met(key, shown); });
 }
 
-/// Nobody asks for one here: cycles do the same.
+/// The simulator never requests a repair, because anti-entropy cycles do the same work.
 void ShardHost::reply_repair(RepairToken, const RepairReport&) {}
 
 void ShardHost::reply_scan(ClientToken token, ScanPage&& page) {
-  // Not within the step: the client asks for the next page at once.
+  // Reply after this step, because the client requests the next page immediately.
   node_.later(0, [this, token, page = std::move(page)] { node_.scan_done(token, page); });
 }
 

@@ -20,7 +20,7 @@ namespace kindred::sim {
 class SimCluster;
 class SimNode;
 
-/// Runs one real Shard on simulated ports, and follows who has met which write.
+/// Runs one real `Shard` on simulated ports, and tracks for the oracle which writes it has seen.
 class ShardHost final : public ShardPorts {
  public:
   ShardHost(SimNode& node, const ShardConfig& config);
@@ -28,12 +28,12 @@ class ShardHost final : public ShardPorts {
 
   Shard& shard() { return shard_; }
   void set_cluster(const std::shared_ptr<const ClusterDocument>& document, CopyState fresh);
-  /// Of the document that the shard goes by.
+  /// Returns the epoch of the shard's current configuration.
   uint64_t document_epoch() const { return document_epoch_; }
-  /// As of the last step.
+  /// Returns the number of replicas that were bootstrapping after the last step.
   uint32_t filling_copies() const { return filling_copies_; }
 
-  // Steps. Each tells the oracle's bookkeeping what the step is about, then steps the shard.
+  // Each of these methods runs one step of the shard, after recording its cause for the oracle.
   void submit(ClientToken token, const Operation& operation, uint32_t write,
               ConnectionId connection = kNoConnection, bool shares_turn = false);
   void await(const Await& wait);
@@ -46,19 +46,18 @@ class ShardHost final : public ShardPorts {
   void stored(StoreToken token, bool ok);
   void range_read(const FetchRange& range, StoreToken token);
   void set_alive(NodeId peer, bool is_up);
-  /// As the shard's document has them.
+  /// Returns the partitions of the shard's current configuration.
   const KeyPartitions& partitions() const { return partitions_; }
-  /// What lies at a place of the disk.
+  /// Returns the key of the record at a disk index.
   KeyRef key_at(uint32_t place) const;
   void set_storage(StorageTrouble trouble);
   void tick();
-  /// Begins a cycle of anti-entropy.
-  /// A start has found `state` at that place of the disk.
+  /// Reports a record that was found on the disk at startup.
   void count_existing(uint32_t place, const State& state);
   void start_exchanges();
   /// Begins a cycle of reaping.
   void start_reaping();
-  /// Sees to it that ticks come as long as the shard needs them.
+  /// Schedules ticks for as long as the shard needs them.
   void keep_ticking() { end(); }
 
   // ShardPorts
@@ -93,17 +92,17 @@ class ShardHost final : public ShardPorts {
                              StoreToken token);
   StoreStatus keep(uint32_t disk_place, Durability durability, StoreToken token);
   using KeysMet = std::vector<std::pair<uint32_t, Knowledge>>;
-  /// What the step under way is about.
+  /// The cause of the current step.
   struct Step {
-    uint64_t id = 0;  // the coordinator's op where it is known
+    uint64_t id = 0;  // The id of the coordinator's operation, if known.
     uint32_t write = kNone;
     Knowledge brought;
-    Knowledge answer;    // a passed-on request's
-    Knowledge gathered;  // of `gathered_key`, from hints that may be gone by now
+    Knowledge answer;  // The writes seen by the answer to a forwarded request.
+    Knowledge gathered;  // The writes of `gathered_key` seen in hints, which may be gone by now.
     uint32_t gathered_key = kNone;
     bool is_answer = false;
     uint32_t key = kNone;
-    KeysMet entries;  // of several keys: what came with each
+    KeysMet entries;  // The writes that arrived with each key of a multi-key message.
   };
   struct PassedIn {
     uint32_t key = 0;
@@ -112,7 +111,7 @@ class ShardHost final : public ShardPorts {
   struct Reading {
     uint32_t key = 0;
     Knowledge met;
-    uint64_t began_us = 0;  // of what was reverted: when
+    uint64_t began_us = 0;  // When the read began or the store was reverted.
   };
   void begin(Step step);
   void end();
@@ -144,22 +143,29 @@ class ShardHost final : public ShardPorts {
   uint32_t filling_copies_ = 0;
   uint64_t document_epoch_ = 0;
   KeyPartitions partitions_;
-  std::unordered_map<uint64_t, Reading> reading_;  // by op
+  std::unordered_map<uint64_t, Reading> reading_;  // The reads in progress, by operation id.
   std::deque<uint64_t> reading_order_;
-  std::unordered_map<uint64_t, Step> loading_;                 // by token
-  std::unordered_map<uint64_t, Knowledge> sent_met_;           // by op: what came with its record
-  std::unordered_map<uint32_t, Reading> reverted_;             // by key: what loads had shown
-  std::unordered_map<uint32_t, Knowledge> sent_of_key_;        // all of that, by key
-  std::unordered_map<ClientToken, uint32_t> asked_;            // by client's request: the write
-  std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;  // by asker and its op
-  std::unordered_map<uint32_t, uint32_t> first_dot_;           // by SET
-  std::unordered_map<uint64_t, Knowledge> snapshots_met_;      // by the id of the catch-up
-  std::map<std::pair<NodeId, uint64_t>, Knowledge> snapshots_told_;  // the same of others
-  std::unordered_map<uint32_t, Knowledge> logged_met_;    // by key: the events in log entries
-  std::unordered_map<uint32_t, Knowledge> loadable_met_;  // by key: all that was stored or fetched
-  std::unordered_map<uint32_t, Knowledge> leaders_met_;   // by key: what came with reads at leaders
-  KeysMet range_ghosts_;                                  // of the reply being taken in
-  std::map<std::pair<NodeId, uint64_t>, uint32_t> fetched_;  // by requester and id: the key
+  std::unordered_map<uint64_t, Step> loading_;  // The steps that wait for a load, by token.
+  /// The writes sent with each operation's record.
+  std::unordered_map<uint64_t, Knowledge> sent_met_;
+  /// The writes that were visible before a failed store, by key.
+  std::unordered_map<uint32_t, Reading> reverted_;
+  std::unordered_map<uint32_t, Knowledge> sent_of_key_;  // The union of `sent_met_` for each key.
+  std::unordered_map<ClientToken, uint32_t> asked_;  // The write number of each client request.
+  /// Requests forwarded to this shard, by sender and operation id.
+  std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;
+  std::unordered_map<uint32_t, uint32_t> first_dot_;  // The first dot of each SET.
+  std::unordered_map<uint64_t, Knowledge> snapshots_met_;  // The writes received in each catch-up.
+  /// The writes sent for each catch-up of another node.
+  std::map<std::pair<NodeId, uint64_t>, Knowledge> snapshots_told_;
+  std::unordered_map<uint32_t, Knowledge> logged_met_;  // The writes in log entries, by key.
+  /// All writes that were stored or fetched, by key.
+  std::unordered_map<uint32_t, Knowledge> loadable_met_;
+  /// The writes seen by reads at leaders, by key.
+  std::unordered_map<uint32_t, Knowledge> leaders_met_;
+  KeysMet range_ghosts_;  // The writes that accompany the reply being received.
+  /// The key of each incoming fetch, by requester and id.
+  std::map<std::pair<NodeId, uint64_t>, uint32_t> fetched_;
 };
 
 }  // namespace kindred::sim

@@ -1,4 +1,5 @@
-// Who has met which event of a key, followed from hand to hand: what the oracle judges contexts by.
+// Tracks which writes each message and record has really seen. The oracle checks contexts against
+// this.
 #include "replication/core/op_table.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/message_text.h"
@@ -6,7 +7,7 @@
 
 namespace kindred::sim {
 
-/// What this node has met of the key, by its copy and its hints.
+/// Returns the key's writes that this node has seen in its replica and its hints.
 Knowledge ShardHost::held(uint32_t key) const {
   Disk& disk = node_.disk();
   Knowledge all = disk.at(key).visible.met;
@@ -37,9 +38,9 @@ Knowledge ShardHost::met_of(const Reading& reading, uint32_t key) {
   return reading.key == key ? reading.met : nullptr;
 }
 
-/// What the read that this step goes on with has gathered. Steps that may be about any op (a tick,
-/// a peer's end, hints that several may wait for) are taken to know all that is being read of the
-/// key.
+/// Returns the writes gathered by the read that this step continues. A step that may continue any
+/// operation, such as a tick, a peer failure or a hint load, is credited with all running reads of
+/// the key.
 Knowledge ShardHost::read_by_step(uint32_t key) const {
   if (const IdKind kind = TableId::kind_of(step_.id);
       step_.id != 0 && kind != IdKind::kHintRead && kind != IdKind::kCatchUp) {
@@ -56,7 +57,7 @@ Knowledge ShardHost::read_by_step(uint32_t key) const {
   return all;
 }
 
-/// The write that a request under way is about, whatever step it goes on in.
+/// Returns the write number of a running operation, or kNone.
 uint32_t ShardHost::write_of(uint64_t id) {
   const IdKind kind = TableId::kind_of(id);
   const Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
@@ -71,8 +72,8 @@ uint32_t ShardHost::write_of(uint64_t id) {
   return asked == asked_.end() ? kNone : asked->second;
 }
 
-/// A read of a key's hints loads them side by side and takes in what is stored meanwhile, which may
-/// be handed over before its last load ends.
+/// A read loads a key's hints in parallel and also merges hints that are stored meanwhile, even if
+/// they are delivered before its last load ends.
 void ShardHost::gather(uint32_t key, const Knowledge& met) {
   for (auto& [token, waiting] : loading_) {
     if (waiting.gathered_key == key) {
@@ -81,19 +82,19 @@ void ShardHost::gather(uint32_t key, const Knowledge& met) {
   }
 }
 
-/// Requests under way may have loaded what the engine then refused.
+/// Running requests may have loaded a record that the engine then failed to store.
 void ShardHost::note_reverted(uint32_t key, const Knowledge& met) {
   Reading& reverted = reverted_[key];
   reverted = Reading{key, join(reverted.met, met), cluster_.queue().now_us()};
 }
 
-/// A SET that is stamped again descends from its first round.
+/// A SET that is repeated with a higher timestamp descends from its first attempt.
 uint32_t ShardHost::restamped_dot(uint32_t write) const {
   const auto first = first_dot_.find(write);
   return first == first_dot_.end() ? kNone : first->second;
 }
 
-/// The dot that a SET's first round wrote.
+/// Records the dot of a SET's first attempt.
 void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor) {
   if (write == kNone || cluster_.oracle().write(write).kind != OpKind::kSet) {
     return;
@@ -105,7 +106,7 @@ void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, Actor
   }
 }
 
-/// What the answer to a read of `key` shows.
+/// Returns the writes that the answer to a read of `key` has seen.
 Knowledge ShardHost::answer_met(uint32_t key, const CausalContext& shown) {
   if (step_.is_answer) {
     return step_.answer;
@@ -189,7 +190,8 @@ void ShardHost::send(NodeId to, const Message& message) {
   node_.send_data(to, builder_.finish(node_.origin()), std::move(ghost), may_repeat);
 }
 
-/// Steps need no ghost: only the participant stores what the coordinator computes from its keys.
+/// Transaction steps need no `Ghost`, because only the participant stores what the coordinator
+/// computes from its keys.
 void ShardHost::post(StepMail mail) {
   const auto shard = static_cast<uint8_t>(node_.index_of_partition(mail.to));
   if (shard == index_) {
@@ -237,7 +239,8 @@ void ShardHost::receive(NodeId from, const Message& message, const Ghost& ghost)
   } else if (const auto* answer = std::get_if<PassOnReply>(&message)) {
     step.id = answer->id;
     step.write = write_of(answer->id);
-    step.is_answer = answer->status == PassOnStatus::kDone;  // else it may be run here now
+    // Otherwise the request may now run on this node.
+    step.is_answer = answer->status == PassOnStatus::kDone;
     step.answer = ghost.met;
   } else if (std::holds_alternative<LeaderMessage>(message)) {
     for (const auto& [key, met] : ghost.entries) {
@@ -257,7 +260,8 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
   if (const auto* replicate = std::get_if<Replicate>(&message)) {
     const uint32_t key = cluster_.key_index(replicate->key);
     if (replicate->id != 0) {
-      // A fallback keeps the record for later hints, also where its own is delivered meanwhile.
+      // A fallback node keeps the record for later hints, even if its own hint is delivered
+      // meanwhile.
       Knowledge& met = sent_met_[replicate->id];
       met = join(met, held(key));
       sent_of_key_[key] = join(sent_of_key_[key], met);
@@ -289,7 +293,8 @@ Ghost ShardHost::ghost_of(NodeId to, const Message& message) {
       ghost.entries.emplace_back(key, answer_met(key, reply->outcome->state.context));
     }
   } else if (const auto* page = std::get_if<DifferenceReply>(&message)) {
-    Knowledge& met = snapshots_told_[{to, page->id}];  // the copy may have lost some of it since
+    // Accumulated, because the replica may have lost writes since the first page.
+    Knowledge& met = snapshots_told_[{to, page->id}];
     ghost.met = met = join(met, step_.key == kNone ? nullptr : held(step_.key));
   } else if (const auto* fetched = std::get_if<FetchReply>(&message)) {
     ghost.met = held(fetched_.at({to, fetched->id}));

@@ -10,15 +10,15 @@
 
 namespace kindred::sim {
 
-/// What happened: a hash of it always, line by line if wanted; the last part is kept. A failing
-/// seed is run again with the lines on.
+/// The trace of a run. It always keeps a hash of the events, and can also print them or keep the
+/// most recent lines. A failing seed is run again with the lines enabled.
 class Trace {
  public:
   enum class Mode : uint8_t { kOff, kKeep, kPrint };
 
   explicit Trace(Mode mode) : mode_(mode) {}
   bool on() const { return mode_ != Mode::kOff; }
-  /// What happens later is not of interest.
+  /// Ignores all events after this time.
   void end_at(uint64_t time_us) { end_us_ = time_us; }
   void add(uint64_t now_us, const std::string& text) {
     if (now_us > end_us_) {
@@ -35,12 +35,12 @@ class Trace {
       lines_.pop_front();
     }
   }
-  /// Takes what happened into the run's hash.
+  /// Adds an event to the run's hash.
   void mix(uint64_t word) {
     hash_ = (hash_ ^ word) * 0x9fb21c651e98df25ULL;
     hash_ ^= hash_ >> 32;
   }
-  /// Two runs of one seed have the same.
+  /// Returns the hash of the events, which must be equal for two runs of one seed.
   uint64_t hash() const { return hash_; }
   const std::deque<std::string>& lines() const { return lines_; }
 
@@ -52,7 +52,7 @@ class Trace {
   std::deque<std::string> lines_;
 };
 
-/// "stamp-ms.counter@actor", short enough to read in a row.
+/// Formats a dot as an abbreviated "milliseconds.counter@actor".
 inline std::string text(const Dot& dot) {
   char buffer[64];
   std::snprintf(buffer, sizeof buffer, "%llu.%llu@%04llx",
@@ -62,7 +62,7 @@ inline std::string text(const Dot& dot) {
   return buffer;
 }
 
-/// The end of a long value.
+/// Abbreviates a long value to its last characters.
 inline std::string shortened(std::string_view value) {
   constexpr size_t kShown = 24;
   return value.size() <= kShown ? std::string(value)

@@ -1,4 +1,4 @@
-"""Which folder may include what (the arrows of the design's first table)."""
+"""Checks includes against the layer table in docs/design/overview.md."""
 
 import re
 
@@ -15,7 +15,7 @@ POSIX = {
     "sys/wait.h", "time.h", "unistd.h",
 }
 COMPILER = {"immintrin.h", "nmmintrin.h", "emmintrin.h", "arm_neon.h", "arm_acle.h"}
-# A decision takes time, chance and liveness as arguments, and touches nothing outside.
+# Replication code receives time, randomness and liveness as arguments, and performs no I/O.
 NOT_FOR_DECISIONS = {
     "barrier", "condition_variable", "csignal", "ctime", "filesystem", "fstream", "future",
     "iostream", "latch", "mutex", "random", "semaphore", "shared_mutex", "stop_token", "thread",
@@ -79,7 +79,7 @@ def complaint(tree, path, mark, included):
 
 
 def include_arrows(tree):
-    """Rule: every include follows the arrows."""
+    """Rule: every include respects the layering."""
     for path in tree.named(*CPP):
         for number, line in enumerate(tree.text(path).splitlines(), 1):
             found = INCLUDE.match(line)

@@ -1,6 +1,5 @@
-"""Draws the rooms by floors, docs/img/rooms.svg: a room stands on those below it that it includes.
-
-    tests/structure/draw_rooms.py          writes the picture
+"""Draws the module dependency diagram, docs/img/rooms.svg. Each module appears above its
+dependencies.
 """
 
 import pathlib
@@ -17,7 +16,7 @@ WIDTH, LEFT, BOX_HEIGHT, GAP, FLOOR_HEIGHT = 520, 70, 26, 8, 40
 
 
 def floors_of(graph):
-    """{room: its floor}: one above the highest that it includes, in its own of the four folders."""
+    """Returns each module's level, which is one above its highest dependency in the same layer."""
     found = {}
 
     def floor(room):
@@ -32,14 +31,14 @@ def floors_of(graph):
 
 
 def rows(placed, folder):
-    """[[room names of a floor]], the highest first."""
+    """Returns the module names of each level, highest level first."""
     of_folder = {room: floor for room, floor in placed.items() if room.split("/")[0] == folder}
     return [sorted(room.split("/")[1] for room, floor in of_folder.items() if floor == level)
             for level in range(max(of_folder.values(), default=0), 0, -1)]
 
 
 def picture(tree):
-    """The picture's text. The four folders stand on each other as the include arrows allow."""
+    """Returns the SVG text, with the four layers stacked in dependency order."""
     placed = floors_of(floors.neighbours(tree))
     parts, top = [], 10
     for folder in ("server", "protocol", "replication"):
@@ -61,10 +60,10 @@ def picture(tree):
 
 
 def rooms_are_drawn(tree):
-    """Rule: the picture shows the rooms as they are."""
+    """Rule: the module diagram is up to date."""
     name = str(PICTURE.relative_to(ROOT))
     if name in tree.files and tree.text(name) != picture(tree):
-        yield f"{name}: is of other rooms; run tests/structure/draw_rooms.py"
+        yield f"{name}: the diagram is out of date; run tests/structure/draw_rooms.py"
 
 
 if __name__ == "__main__":

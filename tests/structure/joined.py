@@ -29,8 +29,9 @@ def functions(text, within):
 
 
 def own_functions_differ(tree):
-    """Rule: a function that a source has for itself is named like no other that the compiler may see with it.
-    Two of one name are overloads, and a call may get the wrong one without a word."""
+    """Rule: file-local function names are unique within a unity build. Duplicates would become
+    overloads, and a call could silently select the wrong one.
+    """
     public = {function: name for name in tree.named(".h") if not name.startswith(("tests/", "bench/"))
               for function in functions(tree.text(name), tree.text(name))}
     for sources in parts(tree).values():
@@ -40,4 +41,4 @@ def own_functions_differ(tree):
             for function in sorted(functions(text, "".join(OWN.findall(text)))):
                 other = seen.setdefault(function, name)
                 if other not in (name, name.replace(".cc", ".h")):
-                    yield f"{name}: {function[1]}() is a function of {other} too; name one of them otherwise"
+                    yield f"{name}: {function[1]}() is also defined in {other}; rename one of them"

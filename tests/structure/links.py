@@ -1,4 +1,4 @@
-"""Links of the pages."""
+"""Checks the links in the documentation."""
 
 import posixpath
 import re

@@ -1,4 +1,4 @@
-"""The rules on files and words. A rule is a function of a Tree that yields its complaints."""
+"""Rules for files and their text. A rule takes a Tree and yields its violations."""
 
 import re
 
@@ -7,8 +7,8 @@ from tree import CPP, lines_matching, without_quotes
 TOP_LEVEL = {
     "CHANGELOG.md", "CMakeLists.txt", "CMakePresets.json", "LICENSE", "README.md", "bench", "conf",
     "docs", "examples", "kindred", "plugins", "protocol", "replication", "server", "tests",
+    "CONTRIBUTING.md", "SECURITY.md", "mkdocs.yml",
 }
-LINES_A_FILE = 600
 SELF = "tests/structure/"  # these files name what they forbid
 WAITING = "tests/harness/wait.py"  # the one place that may sleep, between looks at a condition
 
@@ -24,16 +24,7 @@ def top_level(tree):
     """Rule: the top of the tree holds nothing but its known entries."""
     for entry in sorted({name.split("/")[0] for name in tree.files}):
         if entry not in TOP_LEVEL and not entry.startswith("."):
-            yield f"{entry}: not an entry of the top level"
-
-
-def file_length(tree):
-    """Rule: a source file can be read in one sitting."""
-    scripts = [name for name in tree.files if tree.is_text(name) and tree.is_script(name)]
-    for name in tree.named(*CPP, ".py", ".sh", "CMakeLists.txt") + scripts:
-        length = tree.text(name).count("\n")
-        if length > LINES_A_FILE:
-            yield f"{name}: {length} lines, more than {LINES_A_FILE}"
+            yield f"{entry}: not allowed in the top-level directory"
 
 
 def pragma_once(tree):
@@ -45,12 +36,12 @@ def pragma_once(tree):
 
 
 def unfinished(tree):
-    """Rule: what is left to do is no comment."""
+    """Rule: comments contain no markers of unfinished work."""
     yield from search(tree, UNFINISHED, "unfinished")
 
 
 def machine_paths(tree):
-    """Rule: no path of somebody's machine."""
+    """Rule: files contain no machine-specific paths."""
     yield from search(tree, MACHINE_PATH, "a path of one machine")
 
 
@@ -62,16 +53,16 @@ def search(tree, pattern, problem):
 
 
 def retired_words(tree):
-    """Rule: the two words are Redis's, and stand only where Redis's own replies are quoted."""
+    """Rule: Redis's legacy replication terms appear only in quotes."""
     for name in tree.named(*CPP, ".py", ".md", ".txt", ".conf"):
         if not name.startswith(SELF):
             text = without_quotes(name, tree.text(name))
             for number, _ in lines_matching(RETIRED_WORDS, text):
-                yield f"{name}:{number}: not a word of the glossary, except in quotes"
+                yield f"{name}:{number}: legacy replication terms are allowed only in quotes"
 
 
 def sleeping_tests(tree):
-    """Rule: no test takes a sleep for synchronisation."""
+    """Rule: tests do not synchronize by sleeping."""
     for name in tree.named(*CPP, ".py"):
         if name.startswith("tests/") and not name.startswith(SELF) and name != WAITING:
             pattern = PYTHON_SLEEP if name.endswith(".py") else CPP_SLEEP

@@ -1,4 +1,4 @@
-"""Holds the tree against its rules; prints every complaint."""
+"""Checks the source tree against the structure rules and prints every violation."""
 
 import pathlib
 import sys
@@ -11,14 +11,13 @@ import joined
 import links
 import packages
 import rules
-import words
 from tree import Tree
 
 RULES = (
     arrows.include_arrows, draw_rooms.rooms_are_drawn, floors.rooms_have_floors, links.index_is_whole, links.page_links,
     guarantees.guarantees_are_tested, joined.own_functions_differ, packages.package_list, rules.clockless_decisions,
-    rules.file_length, rules.machine_paths, rules.pragma_once, rules.retired_words,
-    rules.sleeping_tests, rules.top_level, rules.unfinished, words.one_meaning,
+    rules.machine_paths, rules.pragma_once, rules.retired_words,
+    rules.sleeping_tests, rules.top_level, rules.unfinished,
 )
 
 

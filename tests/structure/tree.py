@@ -34,9 +34,6 @@ class Tree:
     def named(self, *endings):
         return [name for name in self.files if name.endswith(endings)]
 
-    def is_script(self, name):
-        return "." not in pathlib.PurePath(name).name and self.text(name).startswith("#!")
-
 
 LITERAL = re.compile(
     r'R"(?P<mark>[^\s()\\]{0,16})\(.*?\)(?P=mark)"'  # a raw string

@@ -1,4 +1,4 @@
-/* Kindred from C, by hiredis: hiredis plain PROTOCOL PORT ... */
+/* Tests Kindred with hiredis. Usage: hiredis plain PROTOCOL PORT ... */
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 enum { KEYS = 60, PATIENCE_MS = 20000 };
 
 /* snippet */
-/* A client of the first node that answers: every node takes every command for every key. */
+/* Connects to the first node that responds. Any node can serve any key. */
 static redisContext *any_node(char **ports, int count) {
   for (int node = 0; node < count; ++node) {
     const struct timeval timeout = {2, 0};
@@ -23,7 +23,7 @@ static redisContext *any_node(char **ports, int count) {
   return NULL;
 }
 
-/* Writes a version that replaces all that are there: those and the context come from one DGET. */
+/* Replaces all current versions of the cart, using the context that DGET returns. */
 static void replace_versions(redisContext *client, const char *value) {
   redisReply *all = redisCommand(client, "DGET cart");
   if (all != NULL && all->type == REDIS_REPLY_ARRAY) {
@@ -133,7 +133,7 @@ static void versions(redisContext *client) {
   check(client, redisCommand(client, "DEL cart"), "1");
 }
 
-/* Writes while the node that was talked to is dead; what failed is tried again. */
+/* Keeps writing after the connected node has died, and retries failed writes. */
 static void survive(redisContext *client, char **ports, int count) {
   const long long started = now_ms();
   int errors = 0;

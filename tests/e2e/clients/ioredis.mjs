@@ -11,14 +11,14 @@ const [mode, protocol, ...ports] = process.argv.slice(2);
 const options = { protocol: Number(protocol), connectTimeout: 2000 };
 
 // snippet
-/** A client of the first node that answers: every node takes every command for every key. */
+/** Connects to the first node that responds. Any node can serve any key. */
 async function anyNode(ports) {
   for (const port of ports) {
     const client = new Redis({
       ...options, host: '127.0.0.1', port: Number(port), lazyConnect: true,
       retryStrategy: null, maxRetriesPerRequest: 0,
     });
-    client.on('error', () => {}); // the command that fails is told too
+    client.on('error', () => {}); // The failing command also reports the error.
     try {
       await client.connect();
       return client;
@@ -29,13 +29,13 @@ async function anyNode(ports) {
   throw new Error('no node answers');
 }
 
-/** A cluster client: it sends each command to a node that holds the key. */
+/** Returns a cluster client, which sends each command to a node that holds the key. */
 async function cluster(ports) {
   const nodes = ports.map((port) => ({ host: '127.0.0.1', port: Number(port) }));
   return new Cluster(nodes, { redisOptions: options });
 }
 
-/** Adds to a list that others change too: reads all versions, writes one that has them all. */
+/** Reads all versions of the cart, merges them, adds the item and writes the result. */
 async function addToCart(client, item) {
   const [context, versions] = await client.call('DGET', 'cart');
   const items = new Set(versions.flatMap((version) => version.split(' ')).concat(item));
@@ -54,7 +54,7 @@ const steps = {
   },
 
   async pipeline(client) {
-    const tag = mode === 'cluster' ? '{io}' : ''; // its cluster pipelines go to one node
+    const tag = mode === 'cluster' ? '{io}' : ''; // A cluster pipeline must use one node.
     const commands = [...Array(100).keys()].map((number) => ['set', `io:${tag}${number}`, number]);
     assert.deepEqual(await client.pipeline(commands).exec(), Array(100).fill([null, 'OK']));
   },
@@ -75,7 +75,7 @@ const steps = {
 
   async scan(client) {
     const found = new Set();
-    for (const node of mode === 'cluster' ? client.nodes('master') : [client]) // each speaks for all
+    for (const node of mode === 'cluster' ? client.nodes('master') : [client]) // Each scans all keys.
       for await (const keys of node.scanStream({ match: 'io:*', count: 50 }))
         for (const key of keys) found.add(key);
     assert.equal(found.size, 100);
@@ -90,7 +90,7 @@ const steps = {
   },
 };
 
-/** Writes while the node that was talked to is dead; what failed is tried again. */
+/** Keeps writing after the client's node is killed, retrying failed requests. */
 async function survive(client) {
   const started = Date.now();
   let errors = 0;

@@ -11,12 +11,12 @@ const [mode, protocol, ...ports] = process.argv.slice(2);
 const RESP = Number(protocol);
 
 // snippet
-/** A client of the first node that answers: every node takes every command for every key. */
+/** Connects to the first node that responds. Any node can serve any key. */
 async function anyNode(ports) {
   for (const port of ports) {
     const socket = { host: '127.0.0.1', port: Number(port), connectTimeout: 2000, reconnectStrategy: false };
     const client = createClient({ RESP, socket });
-    client.on('error', () => {}); // the command that fails is told too
+    client.on('error', () => {}); // The failing command also reports the error.
     try {
       return await client.connect();
     } catch {
@@ -26,7 +26,7 @@ async function anyNode(ports) {
   throw new Error('no node answers');
 }
 
-/** A cluster client: it sends each command to a node that holds the key. */
+/** Returns a cluster client, which sends each command to a node that holds the key. */
 async function cluster(ports) {
   const rootNodes = ports.map((port) => ({ url: `redis://127.0.0.1:${port}` }));
   const client = createCluster({ RESP, rootNodes });
@@ -34,14 +34,14 @@ async function cluster(ports) {
   return client.connect();
 }
 
-/** A command that the library has no method for; a cluster client wants to know whose key it is. */
+/** Sends a raw command. A cluster client also needs the key, to choose a node. */
 function call(client, command, key, ...rest) {
   return client.sendCommand.length > 2
     ? client.sendCommand(key, false, [command, key, ...rest])
     : client.sendCommand([command, key, ...rest]);
 }
 
-/** Adds to a list that others change too: reads all versions, writes one that has them all. */
+/** Reads all versions of the cart, merges them, adds the item and writes the result. */
 async function addToCart(client, item) {
   const [context, versions] = await call(client, 'DGET', 'cart');
   const items = new Set(versions.flatMap((version) => version.split(' ')).concat(item));
@@ -59,7 +59,7 @@ const steps = {
     assert.equal(await client.get('js'), null);
   },
 
-  async pipeline(client) { // what is sent in one turn goes out together
+  async pipeline(client) { // Commands issued in the same tick are pipelined.
     const numbers = [...Array(100).keys()];
     const replies = await Promise.all(numbers.map((n) => client.set(`js:${n}`, `${n}`)));
     assert.deepEqual(replies, Array(100).fill('OK'));
@@ -83,7 +83,7 @@ const steps = {
     const found = new Set();
     const nodes = mode === 'cluster'
       ? await Promise.all(client.masters.map((node) => client.nodeClient(node))) : [client];
-    for (const node of nodes) // each of them speaks for the whole store
+    for (const node of nodes) // Each node scans the whole cluster.
       for await (const keys of node.scanIterator({ MATCH: 'js:*', COUNT: 50 }))
         for (const key of keys) found.add(key);
     assert.equal(found.size, 100);
@@ -98,7 +98,7 @@ const steps = {
   },
 };
 
-/** Writes while the node that was talked to is dead; what failed is tried again. */
+/** Keeps writing after the client's node is killed, retrying failed requests. */
 async function survive(client) {
   const started = Date.now();
   let errors = 0;

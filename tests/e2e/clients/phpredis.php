@@ -5,7 +5,7 @@ const KEYS = 60;
 const PATIENCE_S = 20;
 
 // snippet
-/** A client of the first node that answers: every node takes every command for every key. */
+/** Connects to the first node that responds. Any node can serve any key. */
 function any_node(array $ports): Redis
 {
     foreach ($ports as $port) {
@@ -20,14 +20,14 @@ function any_node(array $ports): Redis
     throw new RedisException('no node answers');
 }
 
-/** A cluster client: it sends each command to a node that holds the key. */
+/** Returns a cluster client, which sends each command to a node that holds the key. */
 function cluster(array $ports): RedisCluster
 {
     $seeds = array_map(fn($port) => "127.0.0.1:$port", $ports);
     return new RedisCluster(null, $seeds, 2.0, 2.0);
 }
 
-/** A command that phpredis has no method for; a cluster client wants to know whose key it is. */
+/** Sends a raw command. A cluster client also needs the key, to choose a node. */
 function call($client, string $command, string $key, string ...$rest)
 {
     return $client instanceof RedisCluster
@@ -35,7 +35,7 @@ function call($client, string $command, string $key, string ...$rest)
         : $client->rawCommand($command, $key, ...$rest);
 }
 
-/** Adds to a list that others change too: reads all versions, writes one that has them all. */
+/** Reads all versions of the cart, merges them, adds the item and writes the result. */
 function add_to_cart($client, string $item): void
 {
     [$context, $versions] = call($client, 'DGET', 'cart');
@@ -64,7 +64,7 @@ function crud($client): void
 
 function pipeline($client): void
 {
-    if ($client instanceof RedisCluster) { // which has no pipelines, but takes keys of all slots
+    if ($client instanceof RedisCluster) { // It has no pipelines, but accepts keys of any slot.
         $values = [];
         for ($number = 0; $number < 100; $number++) {
             $values["php:$number"] = $number;
@@ -103,7 +103,7 @@ function scan($client): void
 {
     $found = [];
     $nodes = $client instanceof RedisCluster ? $client->_masters() : [null];
-    foreach ($nodes as $node) { // each of them speaks for the whole store
+    foreach ($nodes as $node) { // Each node scans the whole cluster.
         $cursor = null;
         do {
             $keys = $node === null ? $client->scan($cursor, 'php:*', 50)
@@ -123,7 +123,7 @@ function versions($client): void
     $client->del('cart');
 }
 
-/** Writes while the node that was talked to is dead; what failed is tried again. */
+/** Keeps writing after the client's node is killed, retrying failed requests. */
 function survive($client, array $ports): void
 {
     $errors = 0;

@@ -9,7 +9,7 @@ use constant KEYS       => 60;
 use constant PATIENCE_S => 20;
 
 # snippet
-# A client of the first node that answers: every node takes every command for every key.
+# Connects to the first node that responds. Any node can serve any key.
 sub any_node {
     my @ports = @_;
     for my $port (@ports) {
@@ -21,7 +21,7 @@ sub any_node {
     die "no node answers\n";
 }
 
-# Adds to a list that others change too: reads all versions, writes one that has them all.
+# Reads all versions of the cart, merges them, adds the item and writes the result.
 sub add_to_cart {
     my ($client, $item) = @_;
     my ($context, $versions) = $client->dget('cart');
@@ -101,7 +101,7 @@ sub versions {
     return;
 }
 
-# Writes while the node that was talked to is dead; what failed is tried again.
+# Keeps writing after the client's node is killed, retrying failed requests.
 sub survive {
     my ($client, @ports) = @_;
     my ($errors, $started) = (0, time);

@@ -13,7 +13,7 @@ PATIENCE_S = 20
 
 # snippet
 def any_node(ports):
-    """A client of the first node that answers: every node takes every command for every key."""
+    """Connects to the first node that responds. Any node can serve any key."""
     for port in ports:
         client = redis.Redis("127.0.0.1", port, socket_timeout=2, decode_responses=True)
         try:
@@ -25,13 +25,13 @@ def any_node(ports):
 
 
 def cluster(ports):
-    """A cluster client: it sends each command to a node that holds the key."""
+    """Returns a cluster client, which sends each command to a node that holds the key."""
     nodes = [ClusterNode("127.0.0.1", port) for port in ports]
     return RedisCluster(startup_nodes=nodes, socket_timeout=2, decode_responses=True)
 
 
 def add_to_cart(client, item):
-    """Adds to a list that others change too: reads all versions, writes one that has them all."""
+    """Reads all versions of the cart, merges them, adds the item and writes the result."""
     context, versions = client.execute_command("DGET", "cart")
     items = {entry for version in versions for entry in version.split()} | {item}
     client.execute_command("DPUT", "cart", context, " ".join(sorted(items)))
@@ -60,7 +60,7 @@ def pipeline(client):
 
 
 def transaction(client):
-    if isinstance(client, RedisCluster):  # whose own pipelines are never transactions
+    if isinstance(client, RedisCluster):  # Cluster client pipelines are never transactions.
         client = client.get_redis_connection(client.get_node_from_key("{py}a"))
     steps = client.pipeline(transaction=True).set("{py}a", "1").incr("{py}a").get("{py}a")
     check(steps.execute(), [True, 2, "2"])
@@ -88,7 +88,7 @@ def versions(client):
 
 
 def survive(client, connect, ports):
-    """Writes while the node that was talked to is dead; what failed is tried again."""
+    """Keeps writing after the client's node is killed, retrying failed requests."""
     errors, started = 0, time.monotonic()
     for number in range(KEYS):
         while True:

@@ -6,7 +6,7 @@ KEYS = 60
 PATIENCE_S = 20
 
 # snippet
-# A client of the first node that answers: every node takes every command for every key.
+# Connects to the first node that responds. Any node can serve any key.
 def any_node(ports)
   ports.each do |port|
     client = Redis.new(host: '127.0.0.1', port: port, timeout: 2, reconnect_attempts: 0)
@@ -18,12 +18,12 @@ def any_node(ports)
   raise 'no node answers'
 end
 
-# A cluster client: it sends each command to a node that holds the key.
+# Returns a cluster client, which sends each command to a node that holds the key.
 def cluster(ports)
   Redis.new(cluster: ports.map { |port| "redis://127.0.0.1:#{port}" }, timeout: 2)
 end
 
-# Adds to a list that others change too: reads all versions, writes one that has them all.
+# Reads all versions of the cart, merges them, adds the item and writes the result.
 def add_to_cart(client, item)
   context, versions = client.call('DGET', 'cart')
   items = (versions.flat_map(&:split) + [item]).uniq.sort
@@ -48,7 +48,7 @@ def crud(client)
   check(client.get('rb'), nil)
 end
 
-def pipeline(client) # whose keys a cluster client wants to be of one slot
+def pipeline(client) # A cluster client requires all keys to be in one slot.
   replies = client.pipelined { |steps| 100.times { |number| steps.set("{rb}#{number}", number) } }
   check(replies, ['OK'] * 100)
 end
@@ -83,7 +83,7 @@ def versions(client)
   client.del('cart')
 end
 
-# Writes while the node that was talked to is dead; what failed is tried again.
+# Keeps writing after the client's node is killed, retrying failed requests.
 def survive(client, mode, ports)
   errors = 0
   started = now

@@ -1,5 +1,5 @@
-// Rules of ACL SETUSER and ACL files may be anything. What a user's rules are told as makes the
-// same user again, whose requests are answered alike; a file that is refused changes nothing.
+// Fuzzes ACL SETUSER rules and ACL files. A user's printed rules must recreate a user with the same
+// permissions, and a rejected file must change nothing.
 
 #include <cstdint>
 #include <cstdlib>

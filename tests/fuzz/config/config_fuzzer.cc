@@ -1,5 +1,5 @@
-// A configuration file may be anything. It is taken or refused with its file and line named, and
-// what CONFIG GET then tells of a directive is taken by the directive again.
+// Fuzzes the configuration file parser. Errors must name the file and line, and values that CONFIG
+// GET prints must survive a round trip.
 
 #include <cstdint>
 #include <cstdlib>

@@ -1,5 +1,5 @@
-// What a client sends as a context may be anything. Nothing that was not signed may be accepted;
-// the fields behind the tag are tried without it, and what is read must be written back as it was.
+// Fuzzes client contexts. Unsigned input must be rejected. The fields are also decoded without the
+// signature check, and must encode to the same bytes.
 
 #include <cstdint>
 #include <cstdlib>

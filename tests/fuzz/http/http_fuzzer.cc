@@ -1,5 +1,5 @@
-// Requests' heads may be any bytes. However they are cut into pieces, the same requests come of
-// them; each leads to a page or to a refusal.
+// Fuzzes the HTTP request parser. The result must not depend on how the input is split, and each
+// request must lead to a page or a 4xx response.
 
 #include <cstdint>
 #include <cstdlib>
@@ -46,7 +46,7 @@ Read read(std::string_view text, size_t piece_bytes) {
 void check(std::string_view text) {
   const Read whole = read(text, text.size());
   const Read parts = read(text, 1);
-  // What comes in pieces is looked at once its head is whole.
+  // Split input is validated only once a request's headers are complete.
   require(whole.is_refused || !parts.is_refused);
   require(whole.requests.size() == parts.requests.size());
   const Users users;

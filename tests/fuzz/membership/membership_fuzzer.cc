@@ -1,5 +1,5 @@
-// What another node says about the cluster may be anything: what is read is written back as it was,
-// and gossip that is read takes a failure detector nowhere it must not be.
+// Fuzzes membership messages. A decoded message must encode to the same bytes, and gossip must not
+// break the failure detector's invariants.
 
 #include <cstdint>
 #include <cstdlib>

@@ -1,4 +1,4 @@
-// Any bytes as news of another node: what is read is read the same once it is written again.
+// Fuzzes notification messages from peers. A decoded message must survive a round trip.
 #include <cstdint>
 #include <cstdlib>
 

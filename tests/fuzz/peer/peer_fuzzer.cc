@@ -1,6 +1,6 @@
-// What comes over a peer link may be anything. An even first byte: the rest is a stream of frames,
-// cut as the first byte says. An odd one: the rest is a message count (a byte) and the payload of a
-// frame whose checksum holds. What is read must be written back as it was.
+// Fuzzes the peer protocol. If the first byte is even, it sets the chunk size and the rest is a
+// stream of frames. If it is odd, a one-byte message count and a frame payload follow. Decoded
+// messages must encode to the same bytes.
 
 #include <algorithm>
 #include <cstdint>
@@ -25,7 +25,7 @@ void require(bool holds) {
   }
 }
 
-// Reads all frames of a stream; the sum of what was read tells two ways of reading apart.
+// Reads a stream in chunks of `cut` bytes. Returns all payloads and any error, for comparison.
 std::string read_stream(std::string_view stream, size_t cut) {
   FrameReader reader(/*payload_bytes_max=*/1 << 20);
   reader.set_cluster(kCluster);

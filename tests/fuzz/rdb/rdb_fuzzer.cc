@@ -1,5 +1,5 @@
-// What a client gives RESTORE may be anything, and so may a file. Whatever can be read must be
-// written so that it is read the same, and nothing may grow beyond the limits.
+// Fuzzes RESTORE payloads and RDB files. A decoded value must survive a round trip and stay within
+// the size limits.
 
 #include <algorithm>
 #include <cstdint>
@@ -41,7 +41,7 @@ void check_payload(std::string_view value) {
   const std::string_view contents = contents_of(read);
   require(contents.size() <= 2 * (kLimits.bytes_max + 2 * kItemHeadBytes * kLimits.elements_max));
   if (read.type == kTypeStream) {
-    return;  // its parts may come in another order, and some hide others
+    return;  // Encoding may reorder a stream's parts and drop superseded ones.
   }
   const std::string written = encode_payload(read.type, contents);
   Contents again;

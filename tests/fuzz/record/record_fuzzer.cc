@@ -1,6 +1,5 @@
-// What stands on a disk may be anything. The first byte picks the decoder; checksums are made to
-// hold, so that the fields behind them are reached. Whatever is read must be written back as it
-// was.
+// Fuzzes the on-disk formats. The first byte selects the decoder. Valid checksums are added so that
+// the fields are reached. Decoded data must encode to the same bytes.
 
 #include <cstdint>
 #include <cstdlib>
@@ -37,7 +36,7 @@ void check_state(std::string_view bytes) {
   State again;
   require(decode_record(key, record, &again) && again == state);
   State merged = merge(state, again);
-  merged.round = state.round;  // a label of the whole, which merges leave to their callers
+  merged.round = state.round;  // merge() leaves the reap round to its callers.
   require(merged == state && includes(state, again) && digest(state) == digest(again));
   if (const auto log = decode_log_record(state)) {
     const State encoded = encode_log_record(*log);
@@ -66,7 +65,8 @@ void check_stored_key(std::string_view stored) {
   require(decode_stored_key(again, 64, &key) && key.key == stored);
 }
 
-// Of the present version a document is written as it was read; an older one is the same ever after.
+// A configuration in a current format must encode to the same bytes. An older one must be stable
+// after one conversion.
 void check_cluster(std::string_view fields) {
   constexpr uint16_t kPresent = 5;
   constexpr uint16_t kOldestWritten = 4;

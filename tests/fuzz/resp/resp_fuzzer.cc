@@ -10,9 +10,9 @@
 #include "protocol/resp/parser.h"
 #include "protocol/resp/reply_parser.h"
 
-// Hostile requests and replies. However the bytes are cut, the request parser gives the same
-// requests and the same end, its memory stays bounded, and its views lie in what was received.
-// The first bytes of an input choose the limits and where the rest is cut.
+// Fuzzes the RESP request and reply parsers. The results must not depend on how the input is split,
+// memory must stay bounded, and argument views must be valid. The first two bytes select the limits
+// and the chunk size.
 
 namespace kindred {
 namespace {
@@ -33,7 +33,8 @@ struct Setup {
 };
 
 struct Parsed {
-  std::vector<std::string> args;  // of all requests, an empty mark between them
+  // The arguments of all requests, with a marker before each request.
+  std::vector<std::string> args;
   ParseStatus status = ParseStatus::kNeedMore;
   std::string error;
   bool operator==(const Parsed&) const = default;
@@ -87,7 +88,7 @@ void check_replies(std::string_view bytes, size_t stride) {
     return count;
   };
   check(count_replies(std::max<size_t>(bytes.size(), 1)) == count_replies(stride),
-        "replies do not depend on cuts");
+        "replies do not depend on chunking");
 }
 
 }  // namespace
@@ -109,8 +110,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const size_t stride = size_t{data[1]} + 1;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 2, size - 2);
   const Parsed whole = run(bytes, setup, bytes.size());
-  check(whole == run(bytes, setup, 1), "requests do not depend on cuts (single bytes)");
-  check(whole == run(bytes, setup, stride), "requests do not depend on cuts (strides)");
+  check(whole == run(bytes, setup, 1), "requests do not depend on chunking (single bytes)");
+  check(whole == run(bytes, setup, stride), "requests do not depend on chunking (strides)");
   check_replies(bytes, stride);
   return 0;
 }

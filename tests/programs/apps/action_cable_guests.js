@@ -1,4 +1,4 @@
-// A guest at each port of action_cable.ru. All speak, and each hears every line once.
+// Connects a client to each port of action_cable.ru. Each must receive every message once.
 const assert = require("node:assert/strict");
 const WebSocket = require("ws");
 const { run, until } = require("./rounds");

@@ -25,7 +25,7 @@ const roles = {
     const queue = new Queue("mail", options).on("error", tell);
     for (const number of rounds()) {
       try {
-        // With an id, what ioredis sends again after a broken connection is no second job.
+        // The job ID prevents a duplicate when ioredis retries after a broken connection.
         await queue.add("plain", { number }, { jobId: `job-${number}` });
         console.log(`queued ${number}`);
       } catch (error) {

@@ -16,7 +16,7 @@ const underWay = new Set();
 let oldestMs = 0;
 let written = 0;
 
-// A node that is cut off may refuse; it must not serve what is old.
+// An isolated node may return errors, but must not serve stale values.
 function refused(error) {
   if (!(error instanceof ErrorReply && /^(NOQUORUM|NOREPLICAS|TRYAGAIN)/.test(error.message))) throw error;
   return false;

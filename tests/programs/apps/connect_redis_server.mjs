@@ -1,4 +1,4 @@
-// Stands where the suite of connect-redis looks for the code that starts its redis-server.
+// Replaces the module that starts redis-server in the connect-redis test suite.
 export const port = new URL(process.env.REDIS_URL).port;
 export async function connect() {}
 export async function disconnect() {}

@@ -1,4 +1,4 @@
-// The suite that keyv has for its stores, on its store for Redis.
+// Runs keyv's storage adapter test suite on its Redis adapter.
 import KeyvRedis from "@keyv/redis";
 import suite, { keyvIteratorTests } from "@keyv/test-suite";
 import Keyv from "keyv";

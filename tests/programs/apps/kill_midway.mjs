@@ -1,5 +1,5 @@
 // For a suite of vitest: kills the node just as the suite sends its SET number KILL_AT_SET, which
-// is never answered then. Tells of each test that runs a second time.
+// is never answered then. Reports each test that is retried.
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";
 import { beforeEach } from "vitest";

@@ -22,7 +22,7 @@ run(async () => {
     if (allowed < 2) shortRounds++;
   }
   assert.equal(new Set(points).size, points.length, "a point was given twice");
-  // ioredis sends again what was under way, which may then count twice: one request a client.
+  // ioredis retries in-flight requests, so one request per client may count twice.
   const twice = (await wide[0].get("ada")).consumedPoints - points.length;
   assert.ok(twice >= 0 && twice <= clients.length, `${twice} points too many`);
   assert.ok(shortRounds <= 1, `${shortRounds} rounds allowed too few`);

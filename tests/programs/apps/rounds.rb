@@ -1,4 +1,4 @@
-# Keeps a program at work before, while and after the test kills its node.
+# Keeps a program running before, during and after the failure of its node.
 $stdout.sync = true
 ROUNDS_A_SIDE = 50
 

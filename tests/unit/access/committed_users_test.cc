@@ -1,4 +1,4 @@
-// A node's own users under those of the cluster.
+// Tests how cluster-wide ACL users override a node's local users.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -25,7 +25,7 @@ std::string rules_of(const Users& users, std::string_view name) {
   return user == nullptr ? "none" : user->rules_text();
 }
 
-TEST(CommittedUsers, ComeBeforeANodesOwn) {
+TEST(CommittedUsers, OverrideLocalUsers) {
   const Users own = users_of({"app on nopass ~own:* +get", "mine on nopass +ping"});
   const Users all = with_committed(own, {{"app", "on nopass ~other:* +set"}, {"new", "off"}});
   EXPECT_NE(rules_of(all, "app").find("~other:*"), std::string::npos);
@@ -33,7 +33,7 @@ TEST(CommittedUsers, ComeBeforeANodesOwn) {
   EXPECT_FALSE(all.find("new")->is_enabled());
 }
 
-TEST(CommittedUsers, OneThatIsGoneIsGoneThoughTheFileHasIt) {
+TEST(CommittedUsers, DeletionOverridesTheAclFile) {
   const Users all = with_committed(users_of({"app on nopass +get"}), {{"app", ""}, {"nobody", ""}});
   EXPECT_EQ(rules_of(all, "app"), "none");
   EXPECT_EQ(all.names(), std::vector<std::string>{"default"});
@@ -44,7 +44,7 @@ TEST(CommittedUsers, TheDefaultUserStays) {
   EXPECT_NE(all.find("default"), nullptr);
 }
 
-TEST(CommittedUsers, RulesThatAreNotKnownHereAllowNothing) {
+TEST(CommittedUsers, UnknownRulesDisableTheUser) {
   const Users all = with_committed(users_of({"app on nopass ~* +@all"}),
                                    {{"app", "on nopass ~* +@all !rule-of-a-later-version"}});
   ASSERT_NE(all.find("app"), nullptr);
@@ -61,7 +61,7 @@ TEST(CommittedUsers, AreListedAsTheyWereMade) {
             "on nopass resetchannels &foo +@all");
 }
 
-TEST(CommittedUsers, WhatIsCommittedMakesTheSameUser) {
+TEST(CommittedUsers, RoundTrip) {
   const Users users = users_of({"app on >secret ~a* %R~b* &c -@all +get +config|get (~d +set)"});
   std::vector<CommittedUser> committed = {{"aaa", "off"}, {"zzz", ""}};
   const std::vector<std::string> names = {"app", "zzz", "missing"};
@@ -75,7 +75,7 @@ TEST(CommittedUsers, WhatIsCommittedMakesTheSameUser) {
   EXPECT_EQ(*elsewhere.find("app"), *users.find("app"));
 }
 
-TEST(CommittedUsers, TooMuchIsRefusedWhole) {
+TEST(CommittedUsers, OversizedCommitChangesNothing) {
   Users users;
   const std::string long_name(300, 'n');
   users.put(User(long_name));

@@ -45,7 +45,7 @@ TEST(HttpRequestParser, ReadsRequestsOneAfterAnother) {
   EXPECT_EQ(parser.next(&request), Progress::kMore);
 }
 
-TEST(HttpRequestParser, OldClientsConnectionsEnd) {
+TEST(HttpRequestParser, Http10DisablesKeepAlive) {
   HttpRequestParser parser;
   HttpRequest request;
   parser.feed("GET / HTTP/1.0\r\n\r\n");
@@ -53,7 +53,7 @@ TEST(HttpRequestParser, OldClientsConnectionsEnd) {
   EXPECT_FALSE(request.keeps_alive);
 }
 
-TEST(HttpRequestParser, TellsOfABody) {
+TEST(HttpRequestParser, DetectsABody) {
   for (const std::string_view header :
        {"Content-Length: 1", "Content-Length: 99999999999", "Transfer-Encoding: chunked"}) {
     HttpRequestParser parser;
@@ -79,7 +79,7 @@ TEST(HttpRequestParser, HeadsAreBounded) {
   EXPECT_EQ(progress_of(many), Progress::kTooLarge);
 }
 
-TEST(HttpRequestParser, RefusesWhatIsNoRequest) {
+TEST(HttpRequestParser, RejectsMalformedRequests) {
   using namespace std::string_view_literals;
   for (const std::string_view bytes :
        {"\0\0\0\0\r\n\r\n"sv, "GET\r\n\r\n"sv, "GET / HTTP/9.9\r\n\r\n"sv, "PING\r\n\r\n"sv,

@@ -34,8 +34,8 @@ TEST(Metrics, TableHasUniqueNamesInBaseUnits) {
   }
 }
 
-// Whoever adds a count to INFO adds it here as well, or says that it needs none.
-TEST(Metrics, HaveWhatInfoCounts) {
+// Every numeric INFO field must have a metric or be listed as an exception below.
+TEST(Metrics, CoverEveryNumericInfoField) {
   const std::set<std::string_view> left_out = {
       // Parts of dates, of versions and of names.
       "redis_version",
@@ -67,7 +67,7 @@ TEST(Metrics, HaveWhatInfoCounts) {
       "connected_slaves",
       "master_repl_offset",
       "cluster_enabled",
-      // Details for tools of Redis, and other names of what a metric tells.
+      // Details for Redis tools, and aliases of fields that already have a metric.
       "gcc_version",
       "client_recent_max_input_buffer",
       "client_recent_max_output_buffer",

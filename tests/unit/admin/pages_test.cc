@@ -72,7 +72,7 @@ TEST_F(AdminRoutes, LeadToPages) {
   }
 }
 
-TEST_F(AdminRoutes, OnlyReadWithoutBodies) {
+TEST_F(AdminRoutes, AcceptOnlyGetAndHeadWithoutABody) {
   for (const char* method : {"POST", "PUT", "DELETE", "OPTIONS", "get", ""}) {
     EXPECT_EQ(ask(method, "/metrics", true), "405") << method;
     EXPECT_EQ(last_.extra, "Allow: GET, HEAD\r\n");
@@ -102,7 +102,7 @@ TEST_F(AdminRoutes, WantAUserWhoMayRunTheCommand) {
   EXPECT_EQ(get("/nothing"), "404");
 }
 
-TEST(AdminPages, RefuseBytes) {
+TEST(AdminPages, MapParseErrorsToStatusCodes) {
   EXPECT_EQ(refuse_bytes(HttpRequestParser::Progress::kTooLarge).status, 431);
   EXPECT_EQ(refuse_bytes(HttpRequestParser::Progress::kMalformed).status, 400);
 }
@@ -135,7 +135,7 @@ TEST(AdminPages, RingIsTheReplyAsJson) {
   EXPECT_EQ(json["node"], "a\"\xef\xbf\xbd") << "bytes that are no UTF-8 are replaced";
 }
 
-TEST(HttpResponses, AreWhole) {
+TEST(HttpResponses, AreWellFormed) {
   const HttpResponse response = plain_response(404, "no");
   const std::string bytes = response_bytes(response, false, true);
   EXPECT_THAT(bytes, testing::StartsWith("HTTP/1.1 404 Not Found\r\n"));

@@ -26,7 +26,7 @@ TEST(HybridClock, GrowsWhileTheClusterClockStandsOrStepsBack) {
   }
 }
 
-TEST(HybridClock, StampsAboveWhatAWriteExtends) {
+TEST(HybridClock, ExceedsTheSuppliedTimestamp) {
   HybridClock clock;
   const Stamp ahead = stamp_at_ms(kNowMs + 500) + 7;
   const Stamp next = clock.next(kNowMs, ahead);
@@ -34,7 +34,7 @@ TEST(HybridClock, StampsAboveWhatAWriteExtends) {
   EXPECT_EQ(clock.next(kNowMs, 0), next + kStampSpacing) << "a near stamp moves the clock";
 }
 
-TEST(HybridClock, AFarStampIsStampedOverButMovesNothing) {
+TEST(HybridClock, FarFutureTimestampDoesNotAdvanceTheClock) {
   HybridClock clock;
   const Stamp far = stamp_at_ms(kNowMs + HybridClock::kJumpMsMax + 1);
   EXPECT_EQ(clock.next(kNowMs, far), far + kStampSpacing);
@@ -54,7 +54,7 @@ TEST(HybridClock, ObservesUpToTheJumpBound) {
   EXPECT_EQ(clock.next(kNowMs, 0), near + kStampSpacing);
 }
 
-TEST(HybridClock, HasNoStampAboveTheLast) {
+TEST(HybridClock, ReturnsZeroOnOverflow) {
   HybridClock clock;
   constexpr Stamp kLast = std::numeric_limits<Stamp>::max();
   EXPECT_EQ(clock.next(kNowMs, kLast), 0U);

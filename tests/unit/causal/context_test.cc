@@ -26,7 +26,7 @@ TEST(CausalContext, IsCanonicalWhateverTheOrder) {
   first.add_dot({5, 2});
   first.add_dot({9, 1});
   first.raise(3, 4);
-  first.raise(2, 6);  // takes 5@2 in
+  first.raise(2, 6);  // This entry covers the dot {5, 2}.
   CausalContext second;
   second.raise(2, 6);
   second.add_dot({9, 1});
@@ -52,7 +52,7 @@ TEST(CausalContext, JoinDropsDotsThatTheOtherVectorCovers) {
   EXPECT_EQ(left.dots()[1], (Dot{8, 2}));
 }
 
-TEST(CausalContext, AppendsInCanonicalOrderAlone) {
+TEST(CausalContext, RejectsOutOfOrderAppends) {
   CausalContext context;
   EXPECT_FALSE(context.append_entry({0, 5}));
   EXPECT_FALSE(context.append_entry({5, 0}));
@@ -104,7 +104,7 @@ TEST(ContextOfRead, NothingIsKnownOfAKeyNeverWritten) {
   EXPECT_TRUE(context_of_read(State{}).empty());
 }
 
-TEST(ContextOfRead, LeavesOutWhatIsBeyondItsEntries) {
+TEST(ContextOfRead, OmitsEntriesOverTheLimit) {
   State state = state_of_actors(kClientContextEntriesMax + 5);
   const ClientContext context = context_of_read(state);
   EXPECT_EQ(context.covered.vector().size(), kClientContextEntriesMax);
@@ -131,7 +131,7 @@ TEST(ContextOfPut, LeavesOutDotsThatTheCoordinatorKnows) {
   State state = state_of_actors(2);
   ClientContext given;
   given.covered.add_dot({101, 1});  // known at the coordinator
-  given.covered.add_dot({77, 9});   // not met yet
+  given.covered.add_dot({77, 9});  // not yet seen by the coordinator
   apply_put(state, given, {300, 2}, nullptr);
   const ClientContext context = context_of_put(given, state, {300, 2});
   EXPECT_FALSE(context.covered.covers({101, 1}));
@@ -154,7 +154,7 @@ TEST(ContextOfPut, AlwaysHasRoomForItsOwnDot) {
             kClientContextEntriesMax);
 }
 
-TEST(ContextOfPut, KeepsTheLastWritesOfARowBeforeAnythingElse) {
+TEST(ContextOfPut, KeepsTheLatestWriteWhenFull) {
   ClientContext given;
   for (ActorId actor = 1; actor <= kClientContextEntriesMax; ++actor) {
     given.covered.raise(actor, 5);

@@ -10,16 +10,16 @@
 
 namespace kindred::causal_test {
 
-/// States of one key as random histories reach them: writes of every kind at a few copies whose
-/// clocks disagree, contexts that wander between copies, merges in any order, copies that come back
-/// empty under a new actor. Stamps of different actors are often equal.
+/// Generates states of one key from random histories. A history mixes all kinds of writes on
+/// replicas with skewed clocks, contexts reused across replicas, merges in any order, and replicas
+/// that restart empty under a new actor. Different actors often use equal timestamps.
 class Histories {
  public:
   explicit Histories(uint64_t prng_seed) : prng_(prng_seed) {}
 
   uint64_t below(uint64_t bound) { return prng_() % bound; }
 
-  /// The states that the copies went through in one new history; all of one key.
+  /// Generates a new history and returns every state that the replicas went through.
   std::vector<State> next() {
     copies_.assign(3, State{});
     actors_ = {1, 2, 3};
@@ -78,7 +78,7 @@ class Histories {
   void restamp_or_lose(State& state, size_t at) {
     if (below(3) == 0) {
       state = State{};
-      actors_[at] = 10 * (at + 1) + time_;  // what the old actor issued is never issued again
+      actors_[at] = 10 * (at + 1) + time_;  // A new actor avoids reusing dots.
       return;
     }
     const Dot first = new_dot(state, at, 0);
@@ -92,7 +92,7 @@ class Histories {
   }
 
   Dot new_dot(const State& state, size_t at, Stamp above) const {
-    const Stamp clock = time_ + (at == 0 ? 5 : 0);  // the first copy's clock is ahead
+    const Stamp clock = time_ + (at == 0 ? 5 : 0);  // The first replica's clock is ahead.
     return {std::max({state.highest_stamp() + 1, above + 1, clock}), actors_[at]};
   }
 

@@ -13,7 +13,7 @@ using causal_test::Histories;
 constexpr uint64_t kPrngSeed = 20261122;
 constexpr int kTriples = 250'000;
 
-// Few assertions a triple: each is a function call, and this runs a quarter of a million times.
+// The loop runs 250,000 times, so it uses few assertions to stay fast.
 TEST(MergeLaws, HoldOverRandomHistories) {
   Histories histories(kPrngSeed);
   std::vector<State> states;
@@ -64,7 +64,7 @@ TEST(Digest, IsEqualExactlyForEqualStates) {
   for (int i = 0; i < 20'000; ++i) {
     for (const State& state : histories.next()) {
       auto [place, fresh] = by_digest.try_emplace(digest(state), state);
-      // Values are left out: histories number them differently under one dot.
+      // Values are not compared, because the digest does not cover them.
       ASSERT_TRUE(place->second.context == state.context && place->second.floor == state.floor);
       ASSERT_EQ(place->second.siblings.size(), state.siblings.size());
       for (size_t s = 0; s < state.siblings.size(); ++s) {
@@ -76,7 +76,7 @@ TEST(Digest, IsEqualExactlyForEqualStates) {
 }
 
 // Flushing before or after a merge must leave the same versions: nodes learn of it at any time.
-TEST(Flush, CommutesWithMergeInWhatItLeaves) {
+TEST(Flush, CommutesWithMerge) {
   Histories histories(kPrngSeed + 3);
   int left = 0;
   for (int i = 0; i < 30'000; ++i) {
@@ -93,7 +93,7 @@ TEST(Flush, CommutesWithMergeInWhatItLeaves) {
     const State early = merge(a, b);
     ASSERT_TRUE(late.siblings == early.siblings && late.siblings == half.siblings);
     left += late.siblings.empty() ? 0 : 1;
-    // Whoever flushed early or late converges by merging.
+    // Replicas converge whether they flushed before or after the merge.
     ASSERT_TRUE(merge(late, early) == merge(early, late));
     ASSERT_TRUE(merge(late, early).siblings == late.siblings);
   }

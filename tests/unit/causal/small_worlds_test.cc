@@ -11,10 +11,11 @@
 namespace kindred {
 namespace {
 
-// Every history up to some length of a few copies and clients of one key. Beside the store's states
-// runs an oracle that keeps events, as sets of bits; it knows neither vectors nor merge.
+// Enumerates every history of one key up to a fixed length, for a few replicas and clients. Each
+// state is compared with an oracle that tracks sets of events and uses neither version vectors nor
+// merge().
 
-using Events = uint32_t;  // bit e: event e
+using Events = uint32_t;  // Bit e represents event e.
 
 struct Event {
   Dot dot;
@@ -23,11 +24,11 @@ struct Event {
   Events kills = 0;
 };
 
-/// What a copy has learnt, event by event.
+/// The events that a replica knows about.
 struct Learnt {
-  Events met = 0;      // with all that they say
-  Events vouched = 0;  // met, or vouched for by a client that read them elsewhere
-  Events named = 0;    // named one by one by a client that wrote them elsewhere
+  Events met = 0;  // events received in full
+  Events vouched = 0;  // events received, or covered by a client's read context
+  Events named = 0;  // events listed as single dots in a client's write context
   Events floors = 0;   // register events whose dots count as floor
 
   Events all() const { return met | vouched | named; }
@@ -90,7 +91,7 @@ class Worlds {
     return floor;
   }
 
-  /// The events whose values a copy must show.
+  /// Returns the events whose values a replica must expose.
   static Events alive(const World& world, const Learnt& learnt) {
     const Dot floor = floor_of(world, learnt.floors);
     Events dead = 0;
@@ -165,14 +166,14 @@ class Worlds {
 
   void read(const World& world, size_t copy, size_t client, int steps) {
     if (steps == 0) {
-      return;  // a last read changes nothing that is looked at
+      return;  // A read in the last step cannot affect any check.
     }
     const State& state = world.copies[copy];
     const Learnt& learnt = world.learnt[copy];
     Client reader;
     reader.context = context_of_read(state);
     reader.held.floors = learnt.floors;
-    // All events of the actors shown; of a tombstone, all events.
+    // The context covers all events of the siblings' actors, or every event for a tombstone.
     const Events siblings = alive(world, learnt);
     for (Events rest = learnt.vouched; rest != 0; rest &= rest - 1) {
       const auto e = static_cast<size_t>(std::countr_zero(rest));
@@ -237,7 +238,7 @@ class Worlds {
 
 class SmallWorlds : public ::testing::TestWithParam<Size> {};
 
-TEST_P(SmallWorlds, EveryCopyShowsWhatItsEventsSay) {
+TEST_P(SmallWorlds, EveryReplicaMatchesTheOracle) {
   Worlds worlds(GetParam());
   worlds.explore();
   RecordProperty("worlds", static_cast<int>(worlds.worlds()));

@@ -24,7 +24,7 @@ void set(State& state, const Dot& dot) {
   apply_register(state, dot, &version);
 }
 
-TEST(State, KnowsItsHighestDotAndStamp) {
+TEST(State, KnowsItsHighestDotAndTimestamp) {
   State state;
   EXPECT_TRUE(state.never_written());
   EXPECT_TRUE(state.highest_dot().is_zero());
@@ -64,7 +64,7 @@ TEST(Merge, ConcurrentPutsStaySiblings) {
   EXPECT_EQ(merged.siblings[1].dot, (Dot{10, 2}));
 }
 
-TEST(Merge, OfTwoSetsOneIsLeft) {
+TEST(Merge, OneOfTwoConcurrentSetsWins) {
   State a;
   State b;
   set(a, {10, 1});
@@ -95,8 +95,8 @@ TEST(Merge, TheFloorOutlivesTheWinner) {
   EXPECT_TRUE(merge(loser, merge(winner, deleted)).siblings.empty());
 }
 
-// A copy acknowledged v1 to others and lost it in a crash. Had it gone on as the same actor, its
-// next write's vector entry would claim to know v1.
+// A replica sent a write to its peers and then lost it in a crash. If the replica kept its actor,
+// the version vector of its next write would wrongly cover the lost write.
 TEST(Merge, ANewActorClaimsNothingOfTheOldOne) {
   State others;
   put(others, {10, 1});
@@ -112,7 +112,7 @@ TEST(Merge, ANewActorClaimsNothingOfTheOldOne) {
 // which its client has not seen.
 TEST(Merge, AClientsOwnDotCoversNoEarlierSibling) {
   State state;
-  put(state, {10, 1});  // somebody else's
+  put(state, {10, 1});  // another client's write
   ClientContext mine;
   put(state, {20, 1}, mine);
   mine = context_of_put(mine, state, {20, 1});
@@ -123,7 +123,7 @@ TEST(Merge, AClientsOwnDotCoversNoEarlierSibling) {
 }
 
 // A write adds its context's dots to the state: the replaced version is dropped when it turns up.
-TEST(Merge, ADotNotMetIsDroppedWhenItComes) {
+TEST(Merge, SupersededVersionIsDroppedOnLateArrival) {
   State elsewhere;
   put(elsewhere, {10, 1});
   const ClientContext context = context_of_put({}, elsewhere, {10, 1});
@@ -135,7 +135,7 @@ TEST(Merge, ADotNotMetIsDroppedWhenItComes) {
   EXPECT_TRUE(merged.context.dots().empty()) << "the vector has caught up";
 }
 
-TEST(Includes, IsFalseForNewsOfEachKind) {
+TEST(Includes, DetectsEveryKindOfChange) {
   State held;
   set(held, {10, 1});
   put(held, {20, 1});
@@ -158,7 +158,7 @@ TEST(Includes, IsFalseForNewsOfEachKind) {
   EXPECT_TRUE(includes(removed, held));
 }
 
-TEST(Digest, SeesEachPart) {
+TEST(Digest, DependsOnEveryField) {
   State state;
   set(state, {10, 1});
   const Digest before = digest(state);
@@ -177,7 +177,7 @@ TEST(Digest, SeesEachPart) {
   EXPECT_NE(digest(changed), before);
 }
 
-TEST(Flush, TakesAwayWhatIsOlder) {
+TEST(Flush, RemovesOlderVersions) {
   State state;
   put(state, {10, 1});
   put(state, {20, 2});

@@ -139,7 +139,7 @@ TEST(ApplyExpiry, SupersedesTheOldDotsElsewhere) {
   EXPECT_EQ(merge(old, renewed), renewed);
 }
 
-TEST(ApplyExpiry, OfNothingAliveChangesNothing) {
+TEST(ApplyExpiry, IgnoresExpiredSiblings) {
   State state;
   put(state, {30, 3}, {}, kNowMs);
   const State before = state;

@@ -29,7 +29,7 @@ TEST(CommandTable, EveryIdHasExactlyOneCommand) {
   EXPECT_EQ(ids.size(), static_cast<size_t>(CommandId::kCount));
 }
 
-// The look-up goes by them, whatever case a client uses.
+// Case-insensitive lookup relies on the table's names being lowercase.
 TEST(CommandTable, NamesAreOfLowerCaseLetters) {
   for (const CommandSpec* spec : all_with_subcommands()) {
     const std::string_view name = short_name(*spec);

@@ -15,7 +15,7 @@ namespace {
 
 const std::filesystem::path kDocs = KINDRED_DOCS;
 
-TEST(CommandsPages, AreThoseInTheDocs) {
+TEST(CommandsPages, AreUpToDate) {
   for (const DocsPage& page : commands_pages()) {
     std::ifstream file(kDocs / page.path, std::ios::binary);
     ASSERT_TRUE(file) << "no docs/" << page.path << "; write it: kindred-command-docs docs";

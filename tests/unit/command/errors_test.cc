@@ -24,7 +24,7 @@ TEST(Errors, UnknownCommand) {
             "ERR unknown command 'a', with args beginning with: ");
 }
 
-TEST(Errors, UnknownCommandIsCut) {
+TEST(Errors, UnknownCommandIsTruncated) {
   const std::string x(200, 'x');
   EXPECT_EQ(unknown({x, x}), "ERR unknown command '" + std::string(128, 'x') +
                                  "', with args beginning with: '" + std::string(128, 'x') + "' ");

@@ -25,7 +25,7 @@ std::string written(RespVersion version, Write write) {
   return std::string(writer.view());
 }
 
-// The one reply that was written; fails the test if it is none or more.
+// Parses `bytes`, and fails the test unless they hold exactly one reply.
 Reply parsed(std::string_view bytes) {
   ReplyParser parser;
   parser.feed(bytes);
@@ -74,7 +74,7 @@ TEST(CommandInfo, HasRedisShapeInResp3) {
             ":0\r\n~1\r\n+@slow\r\n~0\r\n~0\r\n~0\r\n");
 }
 
-TEST(CommandInfo, WithoutNamesTellsOfAll) {
+TEST(CommandInfo, ListsAllCommandsByDefault) {
   const auto info = [](ReplyWriter& w) { write_command_info({}, w); };
   const auto table = [](ReplyWriter& w) { write_command_table(w); };
   EXPECT_EQ(written(RespVersion::kResp2, info), written(RespVersion::kResp2, table));
@@ -98,7 +98,7 @@ TEST(CommandDocs, HasRedisShape) {
       << bytes;
 }
 
-TEST(CommandDocs, TellsOfTokensDeprecationAndSubcommands) {
+TEST(CommandDocs, ReportsTokensDeprecationAndSubcommands) {
   const Reply docs = reply_of([](ReplyWriter& w) { write_command_docs({}, w); });
   EXPECT_EQ(docs.type, ReplyType::kMap);
   EXPECT_EQ(docs.elements.size(), 2 * all_commands().size());
@@ -144,7 +144,7 @@ TEST(CommandGetkeys, FindsTheKeys) {
   EXPECT_THAT(texts(keys_of({"dput", "k", "", "v", "W", "2"})), ElementsAre("k"));
 }
 
-TEST(CommandGetkeys, RefusesWhatHasNone) {
+TEST(CommandGetkeys, RejectsInvalidOrKeylessCommands) {
   EXPECT_EQ(keys_of({"nosuch", "a"}).text, "ERR Invalid command specified");
   EXPECT_EQ(keys_of({"config", "nosuch"}).text, "ERR Invalid command specified");
   EXPECT_EQ(keys_of({"ping", "a"}).text, "ERR The command has no key arguments");
@@ -159,10 +159,10 @@ TEST(Help, ListsTheSubcommands) {
   EXPECT_THAT(
       texts(reply),
       ElementsAre("SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", "GET [count]",
-                  "    Answers the latest slow commands of this node, the newest first.", "HELP",
+                  "    Returns the latest slow commands of this node, the newest first.", "HELP",
                   "    Lists the subcommands.", "LEN",
-                  "    Answers how many slow commands are kept.", "RESET",
-                  "    Forgets the slow commands."));
+                  "    Returns the number of entries in the slow log.", "RESET",
+                  "    Clears the slow log."));
 }
 
 }  // namespace

@@ -5,8 +5,8 @@
 
 #include "protocol/command/command_table.h"
 
-// What Redis 7.0.15 answers to COMMAND INFO: clients route and check by it, so the table must
-// agree.
+// The COMMAND INFO output of Redis 7.0.15. Clients use it to route and validate commands, so the
+// command table must match it.
 
 namespace kindred {
 namespace {
@@ -356,7 +356,7 @@ std::string words(BitSet<Enum> members, std::string_view prefix) {
   return text;
 }
 
-TEST(RedisFacts, TheTableAgreesWithThem) {
+TEST(RedisFacts, MatchTheCommandTable) {
   for (const RedisFact& fact : kFacts) {
     SCOPED_TRACE(fact.name);
     const CommandSpec* const spec = find_command_by_full_name(fact.name);
@@ -364,7 +364,7 @@ TEST(RedisFacts, TheTableAgreesWithThem) {
     EXPECT_EQ(spec->name, fact.name);
     EXPECT_EQ(spec->arity, fact.arity);
     EXPECT_EQ(words(spec->flags, ""), fact.flags);
-    // Redis tells no range of keys where an argument says how many there are.
+    // Redis reports no key range if an argument gives the number of keys.
     const bool has_range = !spec->keys.are_streams &&
                            (spec->keys.count_at == 0 || spec->keys.first < spec->keys.count_at);
     EXPECT_EQ(has_range ? spec->keys.first : 0, fact.first_key);

@@ -61,7 +61,7 @@ TEST(Syntax, NamesGroupsAfterTheirParts) {
   EXPECT_EQ(parse_syntax("[NX | XX]").front().name, "nx_xx");
 }
 
-TEST(Syntax, SeesWhatIsBroken) {
+TEST(Syntax, RejectsMalformedSyntax) {
   for (const char* syntax : {"[key", "key]", "<A | B", "A | B", "[A > B]", "key ..."}) {
     EXPECT_FALSE(is_valid_syntax(syntax)) << syntax;
   }

@@ -70,7 +70,7 @@ TEST(ConfigText, KeyspacesAreReadAndShownInTheSameWords) {
   EXPECT_EQ(matching_directives(config, {"keyspace"}),
             (Pairs{{"keyspace", "cart:* registers off resolver union, session:* r 1 ttl 60000"}}));
   EXPECT_EQ(error_of_text("keyspace a*b"),
-            "k.conf, line 1: directive 'keyspace' is wrong: the pattern has a '*' that is not its "
+            "k.conf, line 1: directive 'keyspace' is invalid: the pattern has a '*' that is not its "
             "last character");
   EXPECT_EQ(error_of_text("keyspace a\nkeyspace a r 1"),
             "k.conf, line 2: directive 'keyspace' names 'a' twice");
@@ -106,10 +106,10 @@ TEST(ConfigText, EveryKindOfValueIsChecked) {
        "must be a memory size such as 512mb, at least 1048576, not '12x'"},
       {"proto-max-bulk-len 1k", "must be a memory size such as 512mb, at least 1048576, not '1k'"},
       {"proto-max-bulk-len 4gb",
-       "must be at most 1022mb, as no longer value can be stored, not '4gb'"},
+       "must be at most 1022mb (the largest value that can be stored), not '4gb'"},
       {"client-output-buffer-limit other 0 0 0",
-       "must be CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS, CLASS being normal, pubsub or replica, and "
-       "more of the kind, not 'other 0 0 0'"},
+       "must be CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS, once or repeated, where CLASS is normal, "
+       "pubsub or replica, not 'other 0 0 0'"},
       {"client-output-buffer-limit normal 1mb 1mb", "not 'normal 1mb 1mb'"},
       {"storage-engine-setting alone", "must be a name and a value"},
       {"replicas 0", "must be a number from 1 to 16, not '0'"},
@@ -165,11 +165,11 @@ TEST(CommandLine, ErrorsAreOneLineThatNamesTheFlag) {
             "/no/such/file.conf: can't be read: No such file or directory");
 }
 
-TEST(CommandLine, ChecksWhatSingleDirectivesCantSee) {
+TEST(CommandLine, ValidatesCombinationsOfDirectives) {
   EXPECT_THAT(error_of_flags({"--bind", "0.0.0.0"}),
               HasSubstr("directive 'bind' beyond loopback ('0.0.0.0') needs a cluster-secret"));
   EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--tls-peers", "yes"}), "");
-  EXPECT_THAT(error_of_flags({"--port", "0"}), HasSubstr("only where tls-port is not"));
+  EXPECT_THAT(error_of_flags({"--port", "0"}), HasSubstr("only if tls-port is set"));
   EXPECT_EQ(error_of_flags({"--port", "0", "--tls-port", "7001"}), "");
   EXPECT_THAT(error_of_flags({"--port", "7001", "--tls-port", "7001"}), HasSubstr("must differ"));
   EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--cluster-secret", "sixteen letters."}), "");
@@ -183,9 +183,9 @@ TEST(CommandLine, ChecksWhatSingleDirectivesCantSee) {
   EXPECT_THAT(error_of_flags({"--port", "7001", "--peer-port", "7001"}),
               HasSubstr("directive 'peer-port' must differ from port"));
   EXPECT_THAT(error_of_flags({"--replicas", "2", "--write-quorum", "3"}),
-              HasSubstr("directive 'write-quorum' is 3, more than the 2 copies"));
+              HasSubstr("directive 'write-quorum' is 3, more than the 2 replicas"));
   EXPECT_THAT(error_of_flags({"--replicas", "2", "--keyspace", "a*", "w", "3"}),
-              HasSubstr("directive 'keyspace' asks for 3 copies of 'a*', more than the 2"));
+              HasSubstr("directive 'keyspace' asks for 3 replicas of 'a*', more than the 2"));
   EXPECT_THAT(error_of_flags({"--port", "7001", "--admin-port", "17001"}),
               HasSubstr("directive 'admin-port' must differ from port, tls-port and peer-port"));
   EXPECT_EQ(error_of_flags({"--bind", "127.0.0.2", "--admin-port", "8080"}), "");
@@ -230,12 +230,12 @@ TEST(ConfigAtRuntime, RefusesQuorumsAboveTheReplicas) {
   Config config;
   EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "4"}}),
             "ERR CONFIG SET failed (possibly related to argument 'write-quorum') - is 4, more than "
-            "the 3 copies that replicas says");
+            "the 3 replicas configured");
   EXPECT_EQ(config.write_quorum, 2U);
   EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "3"}}), "");
 }
 
-TEST(ConfigAtRuntime, RefusesInRedissWords) {
+TEST(ConfigAtRuntime, UsesRedisErrorMessages) {
   Config config;
   EXPECT_EQ(set_at_runtime(config, {{"nothing", "7"}}),
             "ERR Unknown option or number of arguments for CONFIG SET - 'nothing'");
@@ -257,7 +257,7 @@ TEST(ConfigGet, MatchesGlobsAndAnswersWhatToolsAsk) {
   EXPECT_GT(matching_directives(config, {"*"}).size(), 30U);
 }
 
-TEST(ConfigGet, AnswersForDirectivesOfRedissThatProgramsLookUp) {
+TEST(ConfigGet, SupportsCommonRedisDirectives) {
   const Config config;
   const std::pair<std::string, std::string> answers[] = {
       {"maxmemory", "0"},
@@ -272,7 +272,7 @@ TEST(ConfigGet, AnswersForDirectivesOfRedissThatProgramsLookUp) {
   }
 }
 
-TEST(ConfigAtRuntime, WhatIsFixedMayBeSetToWhatItIs) {
+TEST(ConfigAtRuntime, FixedDirectiveAcceptsItsCurrentValue) {
   Config config;
   EXPECT_EQ(set_at_runtime(config, {{"save", ""}, {"Maxmemory-Policy", "NoEviction"}}), "");
   EXPECT_EQ(set_at_runtime(config, {{"timeout", "5"}, {"maxmemory-policy", "allkeys-lru"}}),
@@ -313,7 +313,7 @@ class UsableMemoryTest : public testing::Test {
       std::filesystem::path(testing::TempDir()) / ("usable-memory-" + std::to_string(::getpid()));
 };
 
-TEST_F(UsableMemoryTest, IsTheMachinesWithoutALimit) {
+TEST_F(UsableMemoryTest, DefaultsToPhysicalMemory) {
   const uint64_t machine = usable_memory_bytes(root_);
   EXPECT_GT(machine, 1U << 20);
   write("proc/self/cgroup", "0::/service\n");
@@ -321,7 +321,7 @@ TEST_F(UsableMemoryTest, IsTheMachinesWithoutALimit) {
   EXPECT_EQ(usable_memory_bytes(root_), machine);
 }
 
-TEST_F(UsableMemoryTest, IsTheLeastLimitOfTheGroupsAbove) {
+TEST_F(UsableMemoryTest, IsTheLowestAncestorCgroupLimit) {
   write("proc/self/cgroup", "1:name=systemd:/\n0::/pod/container\n");
   write("sys/fs/cgroup/pod/memory.max", "1000000\n");
   write("sys/fs/cgroup/pod/container/memory.max", "max\n");
@@ -378,7 +378,7 @@ TEST(ConfigRewrite, KeepsCommentsOrderAndWhatIsStillTrue) {
             "# mine\nport 7001\n\ntimeout 20\nmaxclients 100\n  # the end\n");
 }
 
-TEST(ConfigRewrite, WhatTheFileDoesNotNameGoesToItsEnd) {
+TEST(ConfigRewrite, AppendsNewDirectives) {
   const std::string once = rewritten("port 7001\n", {{"timeout", "20"}});
   EXPECT_EQ(once, "port 7001\n# Generated by CONFIG REWRITE\ntimeout 20\n");
   EXPECT_EQ(rewritten(once, {{"maxclients", "5"}, {"timeout", "0"}}),
@@ -418,7 +418,7 @@ TEST(ConfigGet, HidesThePasswordsOfEngineSettings) {
             "url redis://user:(redacted)@host:1/0 password (redacted) cache 5");
 }
 
-TEST(ConfigDocs, ThePageIsTheTables) {
+TEST(ConfigDocs, AreUpToDate) {
   std::ifstream stream(KINDRED_SOURCE_DIR "/docs/configuration.md");
   std::ostringstream page;
   page << stream.rdbuf();

@@ -48,7 +48,7 @@ TEST(Base64urlTest, KnownTexts) {
   EXPECT_EQ(encode_base64url("\xfb\xff"), "-_8");
 }
 
-TEST(Base64urlTest, EachTextIsTheOnlyOneOfItsBytes) {
+TEST(Base64urlTest, AcceptsOnlyCanonicalEncodings) {
   char bytes[8];
   uint64_t accepted = 0;
   for (const char a : kAlphabet) {
@@ -80,7 +80,7 @@ TEST(ContextTest, GoldenText) {
             "wBAAAAAAAAMwAAAAAAAACWAAAAAAAAABEAAAAAAAAAqutXoPHW68RxUAwatnhiTg");
 }
 
-TEST(ContextTest, RandomContextsComeBack) {
+TEST(ContextTest, RandomContextsRoundTrip) {
   ContextCodec codec = make_codec();
   std::mt19937_64 prng(5);
   for (int i = 0; i < 2000; ++i) {
@@ -120,7 +120,7 @@ TEST(ContextTest, EveryAlteredCharacterIsRefused) {
   }
 }
 
-TEST(ContextTest, CutsAndAdditionsAreRefused) {
+TEST(ContextTest, RejectsTruncatedOrExtendedText) {
   ContextCodec codec = make_codec();
   const std::string text = codec.encode("key", some_context());
   ClientContext decoded;
@@ -160,7 +160,7 @@ TEST(ContextTest, TheFirstTagKeySignsAndAllAreAccepted) {
             ContextStatus::kUnknownTagKey);
 }
 
-TEST(ContextTest, WhatIsOverTheLimitIsLeftOutButTheNewestDot) {
+TEST(ContextTest, TruncationKeepsTheNewestDot) {
   ContextCodec codec = make_codec();
   ClientContext context;
   for (ActorId actor = 1; actor <= kClientContextEntriesMax; ++actor) {

@@ -12,7 +12,7 @@ constexpr uint64_t kSecondUs = 1'000'000;
 constexpr uint64_t kMax = 64ULL << 20;
 constexpr uint64_t kPage = 64ULL << 10;
 
-/// A shard's ticks: works want more all the time, requests come a thousand a second.
+/// Simulates a shard with unlimited background work and 1,000 client requests per second.
 class LoadedShard {
  public:
   explicit LoadedShard(BudgetLimits limits = {}) : budget(limits) {}
@@ -66,7 +66,7 @@ TEST(Latencies, PercentilesAreWithinAnEighth) {
   EXPECT_GT(all.percentile_us(990), 3'600'000'000U / 2) << "kept in the last bucket";
 }
 
-TEST(Budget, GrowsToItsLimitWhereNothingSuffersAndStaysWithinIt) {
+TEST(Budget, GrowsToItsLimitWhileLatencyIsLow) {
   LoadedShard run;
   run.wanted = {BackgroundWork::kHints};
   EXPECT_LT(run.budget.figures().bytes_per_s, kMax);
@@ -79,7 +79,7 @@ TEST(Budget, GrowsToItsLimitWhereNothingSuffersAndStaysWithinIt) {
   EXPECT_GE(spent, 9 * kMax);
 }
 
-TEST(Budget, GrowsFastWhereNobodyAsksForAnything) {
+TEST(Budget, GrowsFastWhenIdle) {
   LoadedShard run;
   run.requests_per_tick = 0;
   run.wanted = {BackgroundWork::kTransfers};
@@ -87,7 +87,7 @@ TEST(Budget, GrowsFastWhereNobodyAsksForAnything) {
   EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
 }
 
-TEST(Budget, IsSharedEquallyByThoseWhoWantSomething) {
+TEST(Budget, IsSharedEquallyByActiveTasks) {
   LoadedShard run;
   run.wanted = {BackgroundWork::kTransfers, BackgroundWork::kHints, BackgroundWork::kExchanges};
   run.go(10);
@@ -106,7 +106,7 @@ TEST(Budget, IsSharedEquallyByThoseWhoWantSomething) {
 
 TEST(Budget, HalvesWhileRequestsAreSlowDownToAFloorThatIsAlwaysLeft) {
   LoadedShard run;
-  run.go(2);  // learns what is usual
+  run.go(2);  // The budget learns the baseline latency.
   run.wanted = {BackgroundWork::kExchanges};
   run.go(1);
   run.request_us = [] { return uint64_t{3000}; };
@@ -120,18 +120,18 @@ TEST(Budget, HalvesWhileRequestsAreSlowDownToAFloorThatIsAlwaysLeft) {
   EXPECT_GE(run.spent_in(1, BackgroundWork::kExchanges), BackgroundBudget::kFloorBytesPerS / 2);
 }
 
-TEST(Budget, LearnsAtItsFloorThatOthersMakeRequestsSlow) {
+TEST(Budget, RaisesItsTargetIfThrottlingDoesNotHelp) {
   LoadedShard run;
   run.go(2);
   run.wanted = {BackgroundWork::kExchanges};
-  run.request_us = [] { return uint64_t{3000}; };  // whatever is spent
+  run.request_us = [] { return uint64_t{3000}; };  // regardless of background work
   run.go(60);
   EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
   EXPECT_GE(run.budget.figures().target_us, 3000U);
 }
 
-// Peers that do the same work make requests slow at the floor too, for a while.
-TEST(Budget, LearnsLittleAtItsFloorInSeconds) {
+// Background work on peers can keep latency high for a while, even at the minimum local rate.
+TEST(Budget, RaisesItsTargetSlowly) {
   LoadedShard run;
   run.go(2);
   run.wanted = {BackgroundWork::kReaping};
@@ -142,7 +142,7 @@ TEST(Budget, LearnsLittleAtItsFloorInSeconds) {
   EXPECT_LT(run.budget.figures().target_us, 900U);
 }
 
-TEST(Budget, AStallMovesTheTargetByAFewParts) {
+TEST(Budget, StallHasLimitedEffectOnTheTarget) {
   LoadedShard run;
   run.go(4);
   const uint64_t before = run.budget.figures().target_us;
@@ -153,7 +153,7 @@ TEST(Budget, AStallMovesTheTargetByAFewParts) {
   EXPECT_LT(run.budget.figures().target_us, 2 * before);
 }
 
-TEST(Budget, DoesNotGiveWayWhereNothingIsSpent) {
+TEST(Budget, DoesNotThrottleWithoutBackgroundWork) {
   LoadedShard run;
   run.go(2);
   const uint64_t rate = run.budget.figures().bytes_per_s;
@@ -163,7 +163,7 @@ TEST(Budget, DoesNotGiveWayWhereNothingIsSpent) {
   EXPECT_EQ(run.budget.figures().slowdowns, 0U);
 }
 
-TEST(Budget, FindsTheRateThatRequestsBear) {
+TEST(Budget, ConvergesOnASustainableRate) {
   LoadedShard run;
   constexpr double kBaseUs = 400;
   // 32 MB a second make requests twice as slow.
@@ -184,7 +184,7 @@ TEST(Budget, FindsTheRateThatRequestsBear) {
   EXPECT_GT(run.spent_in(10, BackgroundWork::kTransfers), 10U * (4U << 20) / 2);
 }
 
-TEST(Budget, GoesByAGivenTarget) {
+TEST(Budget, UsesTheConfiguredTarget) {
   BudgetLimits limits;
   limits.p99_target_us = 10'000;
   LoadedShard run(limits);
@@ -210,7 +210,7 @@ TEST(Budget, TakesNewLimitsAtOnce) {
   EXPECT_LE(run.spent_in(100, BackgroundWork::kSweeps), 101 * 4096U + kPage);
 }
 
-TEST(Budget, WhatAPeerAskedForHoldsOwnWorkUpForAMomentOnly) {
+TEST(Budget, PeerRequestsDelayLocalWorkOnlyBriefly) {
   LoadedShard run;
   EXPECT_TRUE(run.budget.may_begin(BackgroundWork::kTransfers, run.now_us));
   run.budget.spend_for_peer(BackgroundWork::kTransfers, 100 * kMax);
@@ -223,7 +223,7 @@ TEST(Budget, WhatAPeerAskedForHoldsOwnWorkUpForAMomentOnly) {
   EXPECT_GT(run.spent(BackgroundWork::kTransfers), before);
 }
 
-TEST(Budget, JudgesFewRequestsOverALongerTimeOrNotAtAll) {
+TEST(Budget, IgnoresSparseLatencySamples) {
   LoadedShard run;
   run.requests_per_tick = 0;
   run.go(2);

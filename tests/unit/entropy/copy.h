@@ -9,7 +9,7 @@ namespace kindred::entropy_test {
 
 inline constexpr SlotRange kSlots{1024, 1087};
 
-/// A copy of a partition without its bytes: what each key's state digests to, and the tree of it.
+/// A model of a replica that holds only the digest of each key and the Merkle tree over them.
 class Copy {
  public:
   explicit Copy(SlotRange slots = kSlots, uint8_t level = MerkleTree::kLevelMin)

@@ -68,7 +68,7 @@ void expect_all_found(const Copy& a, const Copy& b, const Result& result) {
   }
 }
 
-// Both sides alike, then `differing` keys written at one of them.
+// Gives both replicas the same keys, then makes `differing` writes that each reach only one.
 void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64& random) {
   std::vector<KeyPosition> all;
   for (uint64_t i = 0; i < keys; ++i) {
@@ -86,7 +86,7 @@ void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64
   }
 }
 
-TEST(Descent, EqualCopiesCostOneNode) {
+TEST(Descent, EqualReplicasCostOneNode) {
   std::mt19937_64 random(1);
   Copy a;
   Copy b;
@@ -120,14 +120,15 @@ TEST(Descent, CostsInProportionToWhatDiffers) {
     b.fit();
     const Result result = descend(a, b);
     expect_all_found(a, b, result);
-    // Down 14 levels by 16 children each, 64 at the top; a leaf holds about 8 keys a side.
+    // The tree has 14 levels. The descent fetches 64 nodes at the top, then 16 per differing node.
+    // A leaf holds about 8 keys per replica.
     EXPECT_LE(result.nodes_asked, 1 + 64 + differing * 40) << differing;
     EXPECT_LE(result.keys_listed, differing * 60) << differing;
     EXPECT_FALSE(result.went_straight);
   }
 }
 
-TEST(Descent, GoesStraightToTheKeysWhereMostDiffer) {
+TEST(Descent, ListsKeysDirectlyIfMostDiffer) {
   std::mt19937_64 random(8);
   Copy a;
   Copy b;
@@ -140,7 +141,7 @@ TEST(Descent, GoesStraightToTheKeysWhereMostDiffer) {
   EXPECT_LE(result.nodes_asked, 2000U);  // of 16384 leaves
 }
 
-TEST(Descent, OfAnEmptyCopyAsksNothingBelowTheRoot) {
+TEST(Descent, StopsAtTheRootForAnEmptyReplica) {
   std::mt19937_64 random(9);
   Copy a;
   Copy b;
@@ -155,7 +156,7 @@ TEST(Descent, OfAnEmptyCopyAsksNothingBelowTheRoot) {
   }
 }
 
-TEST(Descent, OfFewKeysListsThemAtOnce) {
+TEST(Descent, ListsSmallReplicasImmediately) {
   std::mt19937_64 random(10);
   Copy a;
   Copy b;
@@ -165,7 +166,7 @@ TEST(Descent, OfFewKeysListsThemAtOnce) {
   EXPECT_EQ(result.rounds, 1U);
 }
 
-TEST(Descent, TakesNoAnswerThatCannotBeOne) {
+TEST(Descent, RejectsInvalidReplies) {
   Copy a;
   a.write({kSlots.first, 1}, 1);
   const uint64_t hash = 5;

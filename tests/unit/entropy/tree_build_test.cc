@@ -26,7 +26,7 @@ void write_both(Copy& copy, TreeBuild& build, std::mt19937_64& random) {
   build.note(key, before, after);
 }
 
-// A page shows the store at any moment between its asking and its coming: here at a random one.
+// A page may reflect the store at any time between request and reply. This picks a random time.
 void build_under_writes(uint64_t prng_seed) {
   std::mt19937_64 random(prng_seed);
   Copy copy;
@@ -52,7 +52,7 @@ void build_under_writes(uint64_t prng_seed) {
       write_both(copy, build, random);
     }
     if (random() % 5 == 0) {
-      continue;  // the read failed: asked again
+      continue;  // Simulate a failed read, which is retried.
     }
     for (const auto& [key, digest] : page) {
       build.add(key, digest);
@@ -69,13 +69,13 @@ void build_under_writes(uint64_t prng_seed) {
   ASSERT_EQ(build.take(), copy.built(9)) << "prng_seed " << prng_seed;
 }
 
-TEST(TreeBuild, IsExactWhileWritesGoOn) {
+TEST(TreeBuild, IsExactWhileWritesContinue) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     build_under_writes(prng_seed);
   }
 }
 
-TEST(TreeBuild, OfNothingIsEmpty) {
+TEST(TreeBuild, NoKeysYieldAnEmptyTree) {
   TreeBuild build(kSlots, 8);
   build.begin_page();
   build.end_last_page();

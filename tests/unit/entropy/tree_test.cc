@@ -37,7 +37,7 @@ TEST(MerkleTree, EqualStoresHaveEqualTreesHoweverTheyWereWritten) {
   EXPECT_EQ(forward.tree().keys(), 2000U);
 }
 
-TEST(MerkleTree, OneKeyMoreMissingOrOtherShows) {
+TEST(MerkleTree, AnyKeyChangeAltersTheRoot) {
   std::mt19937_64 random(2);
   Copy copy;
   for (int i = 0; i < 100; ++i) {
@@ -72,7 +72,7 @@ TEST(MerkleTree, NodesAreTheSameAtAnyDepth) {
   EXPECT_EQ(folded, shallow);
 }
 
-TEST(MerkleTree, WritesGoOnAfterAFold) {
+TEST(MerkleTree, WritesContinueAfterAFold) {
   std::mt19937_64 random(4);
   Copy copy(kSlots, 12);
   const KeyPosition key = random_key(random);
@@ -127,7 +127,7 @@ TEST(MerkleTree, SpansOfAllNodesJoinWithoutGap) {
   }
 }
 
-TEST(MerkleTree, LeavesFollowTheKeysWithinTheMemory) {
+TEST(MerkleTree, DepthScalesWithKeysWithinTheMemoryLimit) {
   EXPECT_EQ(MerkleTree::level_for(0, 20), MerkleTree::kLevelMin);
   EXPECT_EQ(MerkleTree::level_for(8U << 12, 20), 13);
   EXPECT_EQ(MerkleTree::level_for(1U << 30, 14), 14);

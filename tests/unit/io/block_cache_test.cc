@@ -27,7 +27,7 @@ TEST(BlockCache, NoBlockIsSmallerThanWasAskedFor) {
   }
 }
 
-TEST(BlockCache, ABlockServesOnceWhatMallocMadeItFor) {
+TEST(BlockCache, ReusesABlockWithinItsSizeClass) {
   BlockCache cache;
   for (size_t asked = 89; asked <= 104; ++asked) {
     ASSERT_TRUE(offer(cache, 104));
@@ -51,7 +51,7 @@ TEST(BlockCache, IsBoundedAndMakesRoomForNewSizes) {
   }
 }
 
-TEST(BlockCache, IsOneThreadsWhileItLives) {
+TEST(BlockCache, IsThreadLocal) {
   {
     BlockCache cache;
     EXPECT_EQ(BlockCache::of_thread(), &cache);

@@ -138,7 +138,7 @@ TEST_F(TcpTest, ADialComesFromTheAddressAsked) {
   EXPECT_TRUE(client_->is_connected);
 }
 
-TEST_F(TcpTest, ARefusedDialIsToldAndMayDestroyTheConnection) {
+TEST_F(TcpTest, HandlerMayDestroyARefusedConnection) {
   listen([](End&) {});
   const uint16_t port = listener_->port();
   listener_.reset();
@@ -156,7 +156,7 @@ TEST_F(TcpTest, ARefusedDialIsToldAndMayDestroyTheConnection) {
   EXPECT_EQ(client_->close_reason, "connection refused");
 }
 
-TEST_F(TcpTest, AClosedEndIsToldToTheOther) {
+TEST_F(TcpTest, PeerIsNotifiedOfClose) {
   listen([&](End& end) {
     if (end.is_closed) {
       loop_.stop();
@@ -196,12 +196,12 @@ TEST_F(TcpTest, AStoppedReaderHearsNothingUntilItStartsAgain) {
   later_.reset();
 }
 
-TEST_F(TcpTest, WhoSaysNoMoreMayStillHear) {
+TEST_F(TcpTest, HalfClosedConnectionStillReceives) {
   listen([&](End& end) {
     end.goes_on_without_input = true;
     if (end.has_input_ended && !std::exchange(said_, true)) {
       EXPECT_EQ(end.read, "question");
-      end.connection->start_reading();  // nothing comes of it
+      end.connection->start_reading();  // This has no effect after end of input.
       later_.emplace(loop_, [&end] {
         end.say(std::string(16 << 20, 'x'));
         EXPECT_FALSE(end.unsent.empty());
@@ -246,7 +246,7 @@ TEST_F(TcpTest, AnInputThatHasEndedWakesTheLoopNoMore) {
   EXPECT_LT(turns, 20);
 }
 
-TEST_F(TcpTest, WhoSaidNoMoreAndIsGoneIsNoticedBySending) {
+TEST_F(TcpTest, SendDetectsThatAHalfClosedPeerIsGone) {
   listen([&](End& end) {
     end.goes_on_without_input = true;
     if (end.has_input_ended && !said_) {
@@ -268,7 +268,7 @@ TEST_F(TcpTest, WhoSaidNoMoreAndIsGoneIsNoticedBySending) {
   EXPECT_TRUE(server_->is_closed);
 }
 
-TEST_F(TcpTest, WhatHasNotArrivedIsKnown) {
+TEST_F(TcpTest, CountsUndeliveredBytes) {
   listen([&](End& end) { end.connection->stop_reading(); });
   dial("127.0.0.1", [&](End& end) {
     if (end.is_connected && !said_) {
@@ -294,7 +294,7 @@ TEST_F(TcpTest, AnAddressInUseIsAnError) {
   EXPECT_NE(error.find("Address already in use"), std::string::npos) << error;
 }
 
-TEST(Loop, TurnEndRunsAfterWhatTheTurnDid) {
+TEST(Loop, EndOfIterationHookRunsAfterTimers) {
   Loop loop;
   std::string order;
   TurnEnd end(loop, [&] { order += 'e'; });
@@ -343,7 +343,7 @@ TEST(Addresses, NumericFormsAndLoopback) {
   EXPECT_FALSE(is_loopback("10.0.0.1"));
 }
 
-TEST(SocketAddressTest, LoopbackIsToldFromOtherMachines) {
+TEST(SocketAddressTest, RecognizesLoopbackAddresses) {
   for (const char* host : {"127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1"}) {
     EXPECT_TRUE(is_loopback(host)) << host;
   }

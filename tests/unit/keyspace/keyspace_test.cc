@@ -30,7 +30,7 @@ std::string found(const Keyspaces& keyspaces, std::string_view key) {
   return keyspace == nullptr ? "none" : keyspace->pattern;
 }
 
-TEST(KeyspaceTest, TheLongestPatternHolds) {
+TEST(KeyspaceTest, LongestPatternWins) {
   const Keyspaces keyspaces = table({"cart:*", "cart:vip:*", "cart:7", "session:*"});
   EXPECT_TRUE(is_valid(keyspaces));
   EXPECT_EQ(found(keyspaces, "cart:1"), "cart:*");
@@ -42,7 +42,7 @@ TEST(KeyspaceTest, TheLongestPatternHolds) {
   EXPECT_EQ(found(table({"*", "a*"}), "b"), "*");
 }
 
-TEST(KeyspaceTest, AKeysOwnPatternComesBeforeOneOfTheSameLength) {
+TEST(KeyspaceTest, ExactMatchBeatsPrefixMatch) {
   const Keyspaces keyspaces = table({"cart:7*", "cart:7", "cart:70*"});
   EXPECT_EQ(found(keyspaces, "cart:7"), "cart:7");
   EXPECT_EQ(found(keyspaces, "cart:70"), "cart:70*");
@@ -63,7 +63,7 @@ TEST(KeyspaceTest, TheTableIsTheSameWhateverTheOrder) {
   EXPECT_EQ(keyspaces, Keyspaces{changed});
 }
 
-TEST(KeyspaceTest, ATableThatDoesNotHoldTogetherIsInvalid) {
+TEST(KeyspaceTest, RejectsInvalidTables) {
   EXPECT_FALSE(is_valid(Keyspaces{with_pattern("")}));
   EXPECT_FALSE(is_valid(Keyspaces{with_pattern("a*b")}));
   EXPECT_FALSE(is_valid(Keyspaces{with_pattern("**")}));
@@ -85,7 +85,7 @@ TEST(KeyspaceTest, TheTableIsBounded) {
   EXPECT_TRUE(is_valid(keyspaces));
 }
 
-TEST(KeyspaceTest, RangesSpanWhatAnyKeyMayGoBy) {
+TEST(KeyspaceTest, QuorumRangesCoverAllKeyspaces) {
   Keyspaces keyspaces = table({"a*", "b*", "c*"});
   EXPECT_EQ(write_range(keyspaces, 2).least, 2);
   keyspaces[0].write = 1;
@@ -97,7 +97,7 @@ TEST(KeyspaceTest, RangesSpanWhatAnyKeyMayGoBy) {
   EXPECT_EQ(read_range(keyspaces, 2).most, 2);
 }
 
-TEST(KeyspaceTest, AResolverOrALifetimeChangesNoQuorum) {
+TEST(KeyspaceTest, AResolverOrATtlChangesNoQuorum) {
   const Keyspaces before = table({"a*"});
   Keyspaces after = before;
   after[0].resolver = "union";
@@ -118,7 +118,7 @@ std::string refusal(const std::vector<std::string_view>& words) {
   return wrong;
 }
 
-TEST(KeyspaceWordsTest, TextAndWordsAreTheSame) {
+TEST(KeyspaceWordsTest, ParseAndFormatRoundTrip) {
   Keyspace keyspace;
   EXPECT_EQ(
       parse_keyspace(std::vector<std::string_view>{"cart:*", "R", "1", "w", "3", "Registers", "OFF",
@@ -134,7 +134,7 @@ TEST(KeyspaceWordsTest, TextAndWordsAreTheSame) {
   EXPECT_EQ(keyspace_text(keyspace), "one");
 }
 
-TEST(KeyspaceWordsTest, WhatIsWrongIsSaid) {
+TEST(KeyspaceWordsTest, ReportsParseErrors) {
   EXPECT_EQ(refusal({}), "needs a pattern");
   EXPECT_EQ(refusal({"a*b"}), "the pattern has a '*' that is not its last character");
   EXPECT_EQ(refusal({"a", "r", "4"}), "r must be a number from 1 to N=3, not '4'");
@@ -148,10 +148,10 @@ TEST(KeyspaceWordsTest, WhatIsWrongIsSaid) {
             "ttl must be a number of milliseconds, at least 1, not '0'");
   EXPECT_EQ(refusal({"a", "ttl"}), "'ttl' needs a value");
   EXPECT_EQ(refusal({"a", "color", "red"}),
-            "'color' is none of n, r, w, registers, resolver, ttl, together");
+            "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together");
 }
 
-TEST(KeyspaceWordsTest, ANumberOfCopiesBoundsTheQuorums) {
+TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {
   Keyspace keyspace;
   EXPECT_EQ(parse_keyspace(std::vector<std::string_view>{"a*", "R", "4", "N", "5"}, 3, &keyspace),
             "");
@@ -166,7 +166,7 @@ Keyspace with_copies(std::string pattern, uint8_t copies) {
   return keyspace;
 }
 
-TEST(KeyspaceTable, AnNHoldsForNarrowerPatternsThatHaveNone) {
+TEST(KeyspaceTable, NarrowerPatternsInheritN) {
   const Keyspaces table = {with_copies("a*", 2), with_copies("ab", 5), with_copies("ab*", 0)};
   EXPECT_EQ(copies_wanted(table, "ab", 3), 5U);
   EXPECT_EQ(copies_wanted(table, "ab*", 3), 2U);
@@ -175,7 +175,7 @@ TEST(KeyspaceTable, AnNHoldsForNarrowerPatternsThatHaveNone) {
   EXPECT_EQ(copies_wanted(table, "*", 3), 3U) << "not all of its keys begin with a";
 }
 
-TEST(KeyPartitions, AKeyIsOfTheClosestLayer) {
+TEST(KeyPartitions, KeyBelongsToTheMostSpecificLayer) {
   const std::vector<std::string> layers = {"a*", "ab*", "abc"};
   const KeyPartitions partitions(16, layers);
   EXPECT_EQ(partitions.count(), 64U);
@@ -189,7 +189,7 @@ TEST(KeyPartitions, AKeyIsOfTheClosestLayer) {
   EXPECT_EQ(KeyPartitions(16).of("abc", 8192), 8U);
 }
 
-TEST(KeyPartitions, WhatIsAroundAPatternHoldsAllItsKeys) {
+TEST(KeyPartitions, FindsTheEnclosingLayer) {
   const std::vector<std::string> layers = {"a*", "abc*", "ab"};
   EXPECT_EQ(layer_around(layers, "b*"), 0U);
   EXPECT_EQ(layer_around(layers, "ab*"), 1U) << "neither the narrower one nor one key's";

@@ -28,7 +28,7 @@ LibraryNews some_news() {
   return news;
 }
 
-TEST(LibraryBytes, SurviveTheirBytes) {
+TEST(LibraryBytes, RoundTrip) {
   const LibraryNews news = some_news();
   LibraryNews read;
   ASSERT_TRUE(decode_libraries(encode_libraries(news), &read));

@@ -26,7 +26,7 @@ std::shared_ptr<const Library> library(const std::string& name,
   return library;
 }
 
-/// What can be called, as "library.function".
+/// Lists the callable functions as "library.function".
 std::string callable(const LibraryStore& store) {
   std::string text;
   for (const auto& [name, function] : store.table()->functions) {
@@ -57,8 +57,8 @@ TEST(LibraryStore, RefusesOneNameForTwoLibrariesOfAPayload) {
   }
 }
 
-// A client of a Redis Cluster asks every node for each change.
-TEST(LibraryStore, WhatAnotherNodeHasDoneIsDone) {
+// Redis Cluster clients send each library change to every node.
+TEST(LibraryStore, RepeatingAnotherNodesChangeSucceeds) {
   const auto loaded = library("a", {"f"});
   LibraryStore first;
   LibraryStore second;
@@ -90,7 +90,7 @@ TEST(LibraryStore, WhatIsDeletedDoesNotComeBack) {
   EXPECT_EQ(store.digest(), away.digest());
 }
 
-TEST(LibraryStore, TellsWhatTheOtherMisses) {
+TEST(LibraryStore, ReportsEntriesThatAPeerLacks) {
   LibraryStore one;
   LibraryStore other;
   static_cast<void>(one.add({library("a", {"f"})}, Policy::kAppend, {10, 1}));
@@ -104,7 +104,7 @@ TEST(LibraryStore, TellsWhatTheOtherMisses) {
   EXPECT_EQ(one.digest(), other.digest());
 }
 
-TEST(LibraryStore, AFunctionIsOfTheNewestLibraryAlone) {
+TEST(LibraryStore, NewestLibraryWinsAFunctionNameConflict) {
   LibraryStore one;
   LibraryStore other;
   static_cast<void>(one.add({library("a", {"f", "x"})}, Policy::kAppend, {10, 1}));
@@ -115,8 +115,8 @@ TEST(LibraryStore, AFunctionIsOfTheNewestLibraryAlone) {
   EXPECT_TRUE(one.add({library("a", {"f"})}, Policy::kAppend, {12, 1}).is_done());
 }
 
-// Nodes change what they like, and hear of each other in any order.
-TEST(LibraryStore, AllNodesComeToTheSame) {
+// Nodes make random changes and receive each other's updates in random order.
+TEST(LibraryStore, AllNodesConverge) {
   std::mt19937 random(7);  // NOLINT(bugprone-random-generator-seed): the same each time
   const auto below = [&](unsigned end) { return static_cast<unsigned>(random() % end); };
   for (int round = 0; round < 300; ++round) {
@@ -162,8 +162,8 @@ TEST(LibraryStore, RefusesWhatItHasNoRoomFor) {
   EXPECT_EQ(callable(store), "");
 }
 
-// Whatever the policy, what is left counts: texts, descriptions and deleted names.
-TEST(LibraryStore, RoomIsForAllThatStays) {
+// Under every policy, the limit covers the remaining code, descriptions and deleted names.
+TEST(LibraryStore, SizeLimitCoversAllRetainedData) {
   const auto half = [](const std::string& name) {
     auto made = std::make_shared<Library>(*library(name, {"of_" + name}));
     made->functions.front().description.emplace(LibraryStore::kBytesMax / 2, 'x');

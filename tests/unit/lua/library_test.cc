@@ -25,7 +25,7 @@ class LibraryTest : public testing::Test {
     return made;
   }
 
-  /// Empty: it is loaded.
+  /// Loads the library. Returns the error, or an empty string on success.
   std::string load(const std::shared_ptr<const Library>& library) {
     std::string error;
     if (!runner_->start_load(library, &error)) {
@@ -65,7 +65,7 @@ class LibraryTest : public testing::Test {
   std::vector<LibraryFunction> functions_;  // of the last library that was loaded
 };
 
-TEST_F(LibraryTest, FunctionsShareWhatTheirLibraryHas) {
+TEST_F(LibraryTest, FunctionsShareLibraryState) {
   const auto loaded = library(
       "local count = 0 local function add(n) count = count + n return count end "
       "redis.register_function('one', function() return add(1) end) "
@@ -92,7 +92,7 @@ TEST_F(LibraryTest, OnlyRegistrationIsThereWhileItLoads) {
   EXPECT_EQ(load(library("while true do end")), "Error registering functions: ERR enough");
 }
 
-TEST_F(LibraryTest, FunctionsChangeNothingThatOthersFind) {
+TEST_F(LibraryTest, FunctionsCannotModifyGlobals) {
   const auto loaded = library(
       "local lib = redis "
       "redis.register_function('global', function() x = 1 end) "
@@ -119,7 +119,7 @@ TEST_F(LibraryTest, NamesOfFunctionsDifferByMoreThanCase) {
             "Error registering functions: ERR Function already exists in the library");
 }
 
-TEST_F(LibraryTest, WhatIsToldOfFunctionsIsBounded) {
+TEST_F(LibraryTest, FunctionMetadataIsBounded) {
   EXPECT_NE(load(library("local d = 'x' for i = 1, 21 do d = d .. d end "
                          "redis.register_function{function_name = 'f', description = d, "
                          "callback = function() end}"))

@@ -26,7 +26,7 @@ class RunnerTest : public testing::Test {
     return script;
   }
 
-  /// Runs the script; its commands get `answer`, and are noted.
+  /// Runs the script, recording each command that it calls and replying with `answer`.
   std::string run(std::string_view code, std::string_view answer = "+OK\r\n",
                   RespVersion version = RespVersion::kResp2) {
     const Script script = compiled(code);
@@ -64,7 +64,7 @@ TEST_F(RunnerTest, ReturnsWhatTheScriptDoes) {
   EXPECT_EQ(run("return {map={a=1}}", "", RespVersion::kResp3), "%1\r\n$1\r\na\r\n:1\r\n");
 }
 
-TEST_F(RunnerTest, StopsAtCommandsAndGoesOnWithTheirReplies) {
+TEST_F(RunnerTest, PausesAtCommandsAndResumesWithReplies) {
   EXPECT_EQ(run("return redis.call('SET', KEYS[1], 3.5, 10) .. '!'", "$5\r\nhello\r\n"),
             "$6\r\nhello!\r\n");
   EXPECT_EQ(commands_, std::vector<std::string>{"SET k1 3.5 10"});
@@ -77,7 +77,7 @@ TEST_F(RunnerTest, CommandsMayStandWithinPcallAndCoroutines) {
             "$1\r\nv\r\n");
 }
 
-TEST_F(RunnerTest, AnErrorTellsItsPlace) {
+TEST_F(RunnerTest, ErrorIncludesTheLineNumber) {
   const std::string sha = sha1_hex("\nreturn nosuch");
   EXPECT_EQ(run("\nreturn nosuch"),
             "-ERR user_script:2: Script attempted to access nonexistent global variable 'nosuch' "
@@ -85,7 +85,7 @@ TEST_F(RunnerTest, AnErrorTellsItsPlace) {
                 sha + ", on @user_script:2.\r\n");
 }
 
-TEST_F(RunnerTest, NoScriptChangesWhatTheNextOneFinds) {
+TEST_F(RunnerTest, ScriptsAreIsolated) {
   for (const std::string_view attempt :
        {"string.rep = nil", "redis = nil", "_G.cjson = nil", "table.insert(string, 1)",
         "rawset(redis, 'call', 1)", "setmetatable(string, {})", "getmetatable('').__index = nil",
@@ -118,7 +118,7 @@ TEST_F(RunnerTest, TwoScriptsAreUnderWayAtOnce) {
   EXPECT_EQ(reply.view(), "$2\r\naa\r\n$2\r\nbb\r\n");
 }
 
-TEST_F(RunnerTest, AnEndlessScriptLetsOthersHaveTheirTurnAndCanBeEnded) {
+TEST_F(RunnerTest, EndlessScriptYieldsAndCanBeAborted) {
   const Script script = compiled("while true do pcall(function() while true do end end) end");
   runner_->start(script, {}, {}, 1);
   for (int i = 0; i < 5; ++i) {
@@ -131,7 +131,7 @@ TEST_F(RunnerTest, AnEndlessScriptLetsOthersHaveTheirTurnAndCanBeEnded) {
   EXPECT_TRUE(reply.view().starts_with("-ERR enough")) << reply.view();
 }
 
-TEST_F(RunnerTest, OneThatCallsCommandAfterCommandLetsOthersHaveTheirTurnToo) {
+TEST_F(RunnerTest, EndlessCommandLoopYields) {
   const Script script = compiled("while true do redis.call('GET', 'x') end");
   runner_->start(script, {}, {}, 1);
   int commands = 0;
@@ -142,7 +142,7 @@ TEST_F(RunnerTest, OneThatCallsCommandAfterCommandLetsOthersHaveTheirTurnToo) {
   runner_->finish();
 }
 
-TEST_F(RunnerTest, AHandlerOfErrorsCannotKeepAnEndedScript) {
+TEST_F(RunnerTest, ErrorHandlerCannotPreventAbort) {
   const Script script =
       compiled("xpcall(function() while true do end end, function() while true do end end)");
   runner_->start(script, {}, {}, 1);
@@ -154,7 +154,7 @@ TEST_F(RunnerTest, AHandlerOfErrorsCannotKeepAnEndedScript) {
   EXPECT_EQ(run("return select(2, xpcall(function() return 5 end, function() end))"), ":5\r\n");
 }
 
-TEST_F(RunnerTest, AnEndedScriptAnswersNothingElse) {
+TEST_F(RunnerTest, AbortedScriptReturnsTheAbortError) {
   const Script script = compiled(
       "coroutine.resume(coroutine.create(function() while true do end end)) return 'stored'");
   runner_->start(script, {}, {}, 1);
@@ -166,7 +166,7 @@ TEST_F(RunnerTest, AnEndedScriptAnswersNothingElse) {
   EXPECT_TRUE(reply.view().starts_with("-ERR enough")) << reply.view();
 }
 
-TEST_F(RunnerTest, WhatWasCompiledMayBeForgottenBeforeItRuns) {
+TEST_F(RunnerTest, RunsAfterTheCompileCacheIsCleared) {
   const Script script = compiled("return 7");
   engine_.forget_compiled();
   runner_->start(script, {}, {}, 1);
@@ -202,7 +202,7 @@ TEST_F(RunnerTest, LibrariesStayWithinTheirBuffers) {
             "$18\r\n[1,{\"a\":\"b\"},null]\r\n");
 }
 
-TEST_F(RunnerTest, SettingsOfJsonAreAScriptsOwn) {
+TEST_F(RunnerTest, JsonSettingsArePerScript) {
   ScriptRunner* const other = engine_.make_runner();
   const Script script = compiled("cjson.encode_number_precision(3) redis.call('GET', 'x')");
   other->start(script, {}, {}, 1);
@@ -215,7 +215,7 @@ TEST_F(RunnerTest, RepliesAreBounded) {
   EXPECT_NE(run("local t = {} t.map = t t[t] = t return t").find("ERR"), std::string::npos);
 }
 
-TEST_F(RunnerTest, NothingOfTheScriptRunsForItsError) {
+TEST_F(RunnerTest, ErrorFormattingRunsNoMetamethods) {
   EXPECT_EQ(run("error(setmetatable({}, {__index = function() error('x') end}))").substr(0, 18),
             "-ERR unknown error");
 }
@@ -286,7 +286,7 @@ TEST_F(RunnerTest, MemoryIsBounded) {
   EXPECT_EQ(run("return 1"), ":1\r\n");
 }
 
-TEST_F(RunnerTest, WhatWasCompiledElsewhereIsNotTaken) {
+TEST_F(RunnerTest, RejectsBytecode) {
   Script script;
   script.sha = sha1_hex("x");
   script.body = "\033Lua";

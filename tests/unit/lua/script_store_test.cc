@@ -24,7 +24,7 @@ TEST(ScriptStore, FindsByDigestInAnyCase) {
   EXPECT_EQ(store.find("4ca238f6"), nullptr);
 }
 
-TEST(ScriptStore, ForgetsWhatWasNotUsedButNotWhatStays) {
+TEST(ScriptStore, EvictsUnusedScriptsButKeepsLoadedOnes) {
   ScriptStore store;
   const std::string large(1 << 20, ' ');
   EXPECT_TRUE(store.load(script("loaded"), 10));
@@ -38,7 +38,7 @@ TEST(ScriptStore, ForgetsWhatWasNotUsedButNotWhatStays) {
   EXPECT_LE(store.bytes(), size_t{64} << 20);
 }
 
-TEST(ScriptStore, RefusesWhatWouldStayWhereThereIsNoRoom) {
+TEST(ScriptStore, LoadFailsWhenFull) {
   ScriptStore store;
   const std::string large(1 << 24, ' ');
   for (int i = 0; i < 3; ++i) {
@@ -88,7 +88,7 @@ TEST(ScriptStore, WhatIsLoadedAfterAFlushStays) {
   EXPECT_EQ(store.digest(), away.digest());
 }
 
-TEST(ScriptBytes, HoldTheStampsAndTellDamage) {
+TEST(ScriptBytes, PreserveTimestampsAndDetectCorruption) {
   std::string file = encode_scripts_file({7, {{script("return 1"), 9}}});
   ScriptStore::Kept kept;
   EXPECT_EQ(decode_scripts_file(file, &kept), file.size());
@@ -103,7 +103,7 @@ TEST(ScriptBytes, HoldTheStampsAndTellDamage) {
   }
 }
 
-TEST(ScriptBytes, ThoseWithoutStampsAreRead) {
+TEST(ScriptBytes, ThoseWithoutTimestampsAreRead) {
   const std::string file = sha1_hex("return 1") + " 8\nreturn 1";
   ScriptStore::Kept kept;
   EXPECT_EQ(decode_scripts_file(file, &kept), file.size());

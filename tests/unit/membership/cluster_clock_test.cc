@@ -33,7 +33,7 @@ TEST(ClusterClock, OneWrongClockAmongThreeOrMoreIsNoError) {
   EXPECT_EQ(error_ms_of({0, 0, 0, 60'000}), 0U);
 }
 
-TEST(ClusterClock, ItsErrorIsHowFarTheMedianOfAnotherMajorityMayBe) {
+TEST(ClusterClock, ErrorBoundCoversAnyMajoritysMedian) {
   EXPECT_EQ(error_ms_of({-900, -300, 200, 700}), 300U);
   EXPECT_EQ(error_ms_of({400}), 400U) << "each of two goes by its own";
   EXPECT_EQ(error_ms_of({3'600'000}), ClusterClock::kErrorMsMax);
@@ -43,7 +43,7 @@ TEST(ClusterClock, SlowAnswersAreNoError) {
   EXPECT_EQ(error_ms_of({-90, -80, 70, 60}, /*unsure_ms=*/100), 0U);
 }
 
-TEST(ClusterClock, ItsErrorLastsWhileOthersMayStillBeOnTheirWay) {
+TEST(ClusterClock, ErrorBoundDecaysAtTheSlewRate) {
   ClusterClock clock;
   clock.end_beat(readings({0, 0}), 3);
   clock.end_beat(readings({2'000, 2'000}), 3);
@@ -79,7 +79,7 @@ TEST(ClusterClock, StandsStillWithoutAMajorityOfAtLeastThree) {
   EXPECT_EQ(clock.offset_ms(), 900);
 }
 
-TEST(ClusterClock, IsNeverNegativeOrPastItsBits) {
+TEST(ClusterClock, ClampsToTheValidRange) {
   ClusterClock clock;
   clock.restore(-5'000);
   EXPECT_EQ(clock.setting().cluster_ms({0, 1'000}), 0u);
@@ -102,7 +102,7 @@ class WrongClock : public testing::Test {
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
     world_.run_ms(10'000);
   }
-  /// The node's reading of the cluster clock less the third node's wall clock, which is true.
+  /// Returns the node's cluster time minus the third node's wall clock, which is accurate.
   int64_t error_ms(std::size_t node) {
     const uint64_t reading = world_.machine(node).cluster_ms(world_.local_time(node));
     return static_cast<int64_t>(reading) - static_cast<int64_t>(world_.local_time(2).unix_ms);
@@ -127,7 +127,7 @@ TEST_F(WrongClock, KeepsItsOffsetOverARestartAlone) {
   EXPECT_LE(std::abs(error_ms(0)), 5);
 }
 
-TEST_F(WrongClock, IsNeverWrongWhileItIsSetRight) {
+TEST_F(WrongClock, ClusterTimeIsStableWhenTheClockIsCorrected) {
   world_.set_clock_ahead_ms(0, 0);
   for (int look = 0; look < 200; ++look) {
     ASSERT_LE(std::abs(error_ms(0)), 5) << look;
@@ -144,8 +144,8 @@ TEST_F(WrongClock, AllFollowOnceMostClocksWereSet) {
   }
 }
 
-// The monotonic clock stands still while a machine sleeps: that looks like a step.
-TEST(ClusterClock, IsSetRightAfterASleepByOneOtherOfThree) {
+// The monotonic clock stops during suspend, so resuming looks like a jump of the wall clock.
+TEST(ClusterClock, OnePeerCorrectsItAfterSuspend) {
   ClusterClock clock;
   const auto others = readings({0, 0});
   clock.end_beat(others, 3);
@@ -155,7 +155,7 @@ TEST(ClusterClock, IsSetRightAfterASleepByOneOtherOfThree) {
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
-TEST(ClusterClock, GoesByTheWallClockWhereTooFewCouldTellBetter) {
+TEST(ClusterClock, UsesTheWallClockWithFewerThanThreeMembers) {
   ClusterClock clock;
   const auto others = readings({0, 0});
   clock.end_beat(others, 3);
@@ -183,8 +183,8 @@ class KnowsTime : public testing::Test {
     world_.run_ms(1'000);
     world_.crash(0);
   }
-  /// How long the first node, whose clock was set an hour ahead meanwhile, waits after its start.
-  /// Nobody listens at the addresses of those that `refuse`.
+  /// Starts node 0 with its clock an hour ahead and returns how long it takes to learn the cluster
+  /// time. Connections to the nodes in `refuse` fail.
   uint64_t ms_until_known(const std::vector<std::size_t>& refuse = {}) {
     world_.set_clock_ahead_ms(0, kAheadMs);
     const uint64_t began_ms = world_.now_ms();
@@ -206,7 +206,7 @@ class KnowsTime : public testing::Test {
   World world_{37};
 };
 
-TEST_F(KnowsTime, AsSoonAsAllOthersHaveToldTheirClocks) {
+TEST_F(KnowsTime, OnceAllPeersReportTheirClocks) {
   form(5);
   EXPECT_LE(ms_until_known(), 30U);
   EXPECT_LE(std::abs(error_ms()), 5);
@@ -226,7 +226,7 @@ TEST_F(KnowsTime, AtTheEndOfARoundWithoutOneThatHangs) {
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 
-TEST_F(KnowsTime, AfterTwoSecondsWhereTooFewAnswer) {
+TEST_F(KnowsTime, AfterTwoSecondsWhenTooFewAnswer) {
   form(3);
   world_.crash(2);
   const uint64_t waited_ms = ms_until_known();
@@ -237,7 +237,7 @@ TEST_F(KnowsTime, AfterTwoSecondsWhereTooFewAnswer) {
   EXPECT_TRUE(world_.run_until([&] { return std::abs(error_ms()) <= 5; }, 1'000));
 }
 
-TEST_F(KnowsTime, AtOnceWhereTwoMembersCannotOutvoteAWrongClock) {
+TEST_F(KnowsTime, AtOnceWhenTwoMembersCannotOutvoteAWrongClock) {
   form(2);
   EXPECT_EQ(ms_until_known(), 0U);
 }

@@ -24,7 +24,7 @@ std::string bytes_of(const NodeRecord& record) {
   return bytes;
 }
 
-TEST(MembershipCodec, EveryMessageComesBackAsItWas) {
+TEST(MembershipCodec, EveryMessageRoundTrips) {
   for (const MembershipMessage& message : sample_messages()) {
     const auto decoded = decode_membership(bytes_of(message));
     ASSERT_TRUE(decoded.has_value()) << message.index();
@@ -42,7 +42,7 @@ TEST(MembershipCodec, EveryMessageComesBackAsItWas) {
   }
 }
 
-/// The bytes are read by nodes of other releases: a hash that changes here is a new version there.
+/// Nodes of other releases read these bytes, so a changed hash requires a new format version.
 TEST(MembershipCodec, GoldenBytes) {
   const std::vector<uint64_t> golden = {
       0xc447bb59dcc1b89au, 0x4c6e5254d5d0f941u, 0xc69c54711af212ddu, 0x63e0aafc1a4e707du,
@@ -60,18 +60,18 @@ TEST(MembershipCodec, GoldenBytes) {
   EXPECT_EQ(hash64(bytes_of(sample_record())), 0x44b288831af8f67au);
 }
 
-TEST(MembershipCodec, GossipLiesInTheBytesAsWritten) {
+TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   const Gossip gossip{{1, 2, 3}, 4, {5, 6, 7, 8}, sample_ping()};
   std::string expected;
   ByteWriter writer(&expected);
   writer.u8(1);  // version
   writer.u8(4);  // kind
   for (const uint64_t field : {1, 2, 3, 4}) {
-    writer.u64(field);  // who sent it, and its clock
+    writer.u64(field);  // the sender and its clock
   }
   writer.u32(5);
   for (const uint64_t field : {6, 7, 8}) {
-    writer.u64(field);  // how far its document has come
+    writer.u64(field);  // the version of the sender's cluster configuration
   }
   const std::size_t before_swim = expected.size();
   writer.u8(1);   // a ping
@@ -129,7 +129,7 @@ TEST(MembershipCodec, GossipOutOfItsBoundsIsRefused) {
   EXPECT_FALSE(is_taken(message));
 }
 
-TEST(MembershipCodec, NoPartOfAMessageIsAMessage) {
+TEST(MembershipCodec, RejectsTruncatedMessages) {
   for (const MembershipMessage& message : sample_messages()) {
     const std::string bytes = bytes_of(message);
     for (std::size_t length = 0; length < bytes.size(); ++length) {
@@ -171,7 +171,7 @@ TEST(MembershipCodec, OverlongTextsAndCountsAreRefused) {
   EXPECT_TRUE(decode_membership(bytes_of(hello)));
 }
 
-TEST(NodeRecordCodec, ComesBackAsItWas) {
+TEST(NodeRecordCodec, RoundTrips) {
   for (const bool has_document : {false, true}) {
     NodeRecord record = sample_record();
     if (!has_document) {
@@ -225,7 +225,7 @@ TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
   EXPECT_FALSE(decoded.data_is_void);
 }
 
-TEST(NodeRecordCodec, SaysWhatIsWrong) {
+TEST(NodeRecordCodec, DetectsForeignAndCorruptRecords) {
   NodeRecord decoded;
   const std::string bytes = bytes_of(sample_record());
   EXPECT_EQ(decode_node_record("", &decoded), NodeRecordBytes::kForeign);

@@ -1,4 +1,4 @@
-// What the document says beside the ring: keyspaces and users.
+// Tests edits to the parts of the cluster configuration other than the ring.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -55,7 +55,7 @@ TEST_F(Edits, AreCommittedAndKnownToAll) {
       2'000));
 }
 
-TEST_F(Edits, TwoAtOnceBothCount) {
+TEST_F(Edits, ConcurrentEditsBothApply) {
   found();
   const ChangeToken first = put(0, with_resolver("a*"));
   const ChangeToken second = put(2, with_resolver("b*"));
@@ -64,7 +64,7 @@ TEST_F(Edits, TwoAtOnceBothCount) {
   EXPECT_TRUE(world_.run_until([&] { return document(1).keyspaces.size() == 2; }, 2'000));
 }
 
-TEST_F(Edits, WhatIsSoAlreadyNeedsNoEpoch) {
+TEST_F(Edits, NoOpKeepsTheEpoch) {
   found();
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
   const uint64_t epoch = document(0).epoch;
@@ -81,15 +81,15 @@ TEST_F(Edits, WithoutAMajorityNothingChanges) {
   EXPECT_TRUE(document(0).keyspaces.empty());
 }
 
-TEST_F(Edits, ARefusedOneIsToldInItsWords) {
+TEST_F(Edits, RejectedEditReturnsItsError) {
   found();
   const ChangeToken asked =
       world_.request_edit(0, [](ClusterDocument*) { return std::string("ERR not this"); });
   EXPECT_EQ(world_.change_outcome(0, asked), "ERR not this");
 }
 
-// Replicas that go by other numbers must not meet in one quorum.
-TEST_F(Edits, OtherQuorumsAreAStepOfEveryPartition) {
+// A quorum must not mix replicas that use different quorum settings.
+TEST_F(Edits, QuorumChangeAdvancesEveryPartitionEpoch) {
   found();
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
   EXPECT_LT(document(0).epoch_of(0), document(0).epoch) << "a resolver asks nothing of replicas";
@@ -99,7 +99,7 @@ TEST_F(Edits, OtherQuorumsAreAStepOfEveryPartition) {
   }
 }
 
-TEST_F(Edits, AClusterBeginsWithWhatItsFounderWasGiven) {
+TEST_F(Edits, NewClusterUsesTheConfiguredKeyspaces) {
   found({with_resolver("a*")});
   for (std::size_t node = 0; node < 3; ++node) {
     EXPECT_EQ(document(node).keyspaces, Keyspaces{with_resolver("a*")});

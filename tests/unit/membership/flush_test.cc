@@ -24,7 +24,7 @@ class FlushOfThree : public testing::Test {
     world_.step(node,
                 [&](Membership& machine, LocalTime now) { machine.request_flush(token, now); });
   }
-  /// The error it ends with, after at most `ms_max`; "pending" where it does not end.
+  /// Returns the flush's error (empty on success), or "pending" if it takes longer than `ms_max`.
   std::string outcome(std::size_t node, FlushToken token, uint64_t ms_max = 1'250) {
     auto& done = world_.driver(node).flushes_done;
     world_.run_until([&] { return done.contains(token); }, ms_max);
@@ -35,7 +35,7 @@ class FlushOfThree : public testing::Test {
   World world_{41};
 };
 
-TEST_F(FlushOfThree, IsAboveEveryStampAndClockAndKnownToAllWhenAnswered) {
+TEST_F(FlushOfThree, TimestampIsHighestAndDurableOnAllNodes) {
   found();
   const uint64_t now_ms = world_.local_time(0).unix_ms;
   world_.driver(1).shards_highest = stamp_at_ms(now_ms + 30'000) + 7;
@@ -49,16 +49,16 @@ TEST_F(FlushOfThree, IsAboveEveryStampAndClockAndKnownToAllWhenAnswered) {
   EXPECT_LT(stamp_of(0), stamp_at_ms(now_ms + 40'000));
 }
 
-TEST_F(FlushOfThree, IsAboveTheClockThatIsAheadMost) {
+TEST_F(FlushOfThree, TimestampExceedsTheFastestClock) {
   found();
-  world_.set_clock_ahead_ms(2, 90);  // too little for a step: its offset follows slowly
+  world_.set_clock_ahead_ms(2, 90);  // Too small for a jump, so the offset adjusts slowly.
   const uint64_t before_ms = world_.local_time(0).unix_ms;
   request(0, 1);
   EXPECT_EQ(outcome(0, 1), "");
   EXPECT_GT(stamp_unix_ms(stamp_of(0)), before_ms + 85);
 }
 
-TEST_F(FlushOfThree, ASecondOneIsHigherAndTwoAtOnceAgree) {
+TEST_F(FlushOfThree, ConcurrentFlushesAgreeAndLaterOnesAreNewer) {
   found();
   request(0, 1);
   request(1, 2);
@@ -108,7 +108,7 @@ TEST_F(FlushOfThree, HangInTheFirstPhaseAppliesNothing) {
   EXPECT_EQ(stamp_of(2), 0u);
 }
 
-TEST_F(FlushOfThree, DeathInTheSecondPhaseIsNoReasonToFailAndTheDeadLearnsLater) {
+TEST_F(FlushOfThree, SurvivesACrashInTheSecondPhase) {
   found();
   request(0, 1);
   ASSERT_TRUE(world_.run_until([&] { return stamp_of(0) != 0 || stamp_of(2) != 0; }, 1'000));
@@ -130,7 +130,7 @@ TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
   EXPECT_EQ(stamp_of(0), 0u);
 }
 
-TEST_F(FlushOfThree, StampFarAheadFromAMemberIsRejected) {
+TEST_F(FlushOfThree, TimestampFarAheadFromAMemberIsRejected) {
   found();
   auto flushed = std::make_shared<ClusterDocument>(next_document(*world_.machine(0).document()));
   flushed->flush_stamp = UINT64_MAX - 1;
@@ -141,7 +141,7 @@ TEST_F(FlushOfThree, StampFarAheadFromAMemberIsRejected) {
   EXPECT_EQ(world_.machine(0).metrics().rejected_messages, 1u);
 }
 
-TEST(Flush, WorksAloneAndNotBeforeFounding) {
+TEST(Flush, WorksAloneAndNotBeforeFormation) {
   World world(42);
   world.add({});
   world.add({0, 1, 2});

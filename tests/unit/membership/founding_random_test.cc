@@ -9,8 +9,8 @@ namespace {
 
 using Nodes = std::vector<std::size_t>;
 
-/// Each other node is a seed with a chance of one in three; `is_ring`: and the next one always, so
-/// that all reach all.
+/// Picks each node as a seed with probability 1/3. If `is_ring` is set, the next node is always a
+/// seed, so every node can discover all others.
 std::vector<Address> random_seeds(World& world, std::size_t node, std::size_t count, bool is_ring) {
   std::vector<Address> seeds;
   for (std::size_t other = 0; other < count; ++other) {
@@ -55,7 +55,7 @@ void disturb(World& world, std::size_t count) {
 
 void disturb_for_a_while(World& world, std::size_t count) {
   const std::size_t acts = world.prng()() % 12;
-  // Short pauses hit the moments between promise, document and handover.
+  // Short pauses inject faults between the phases of cluster formation.
   const uint64_t pause_ms_max = world.prng()() % 2 == 0 ? 30 : 1'500;
   for (std::size_t act = 0; act < acts; ++act) {
     disturb(world, count);
@@ -85,7 +85,7 @@ World::Settings random_settings(uint64_t prng_seed) {
   return settings;
 }
 
-TEST(FoundingRandom, NodesThatReachEachOtherFoundOneClusterAndNeverTwo) {
+TEST(FoundingRandom, ConnectedNodesFormExactlyOneCluster) {
   std::size_t founded_early = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 600; ++prng_seed) {
     SCOPED_TRACE("prng_seed " + std::to_string(prng_seed));
@@ -107,7 +107,7 @@ TEST(FoundingRandom, NodesThatReachEachOtherFoundOneClusterAndNeverTwo) {
       ASSERT_FALSE(world.driver(node).fatal) << *world.driver(node).fatal;
     }
   }
-  EXPECT_GT(founded_early, 50u);  // both sides of the founding moment were disturbed
+  EXPECT_GT(founded_early, 50u);  // Faults occurred both before and after formation.
   EXPECT_LT(founded_early, 550u);
 }
 

@@ -26,7 +26,7 @@ Promise promise_to(uint64_t node) {
   return {node, 100 + node, address_of(node)};
 }
 
-/// Node 5 of the nodes 3, 5 and 8, which name each other.
+/// Tests the decisions of node 5 when nodes 3, 5 and 8 list each other as seeds.
 class FoundingRules : public testing::Test {
  protected:
   static constexpr uint64_t kNowUs = 10'000'000;
@@ -59,43 +59,43 @@ TEST_F(FoundingRules, NothingHappensBeforeAllAreHeard) {
   EXPECT_EQ(decides<FoundingWait>().reason, "no answer yet from 127.0.0.1:17003");
 }
 
-TEST_F(FoundingRules, WhatWasHeardLongAgoDoesNotCount) {
+TEST_F(FoundingRules, StaleHellosAreIgnored) {
   hears(3);
   hears(8);
   const FoundingDecision decision = founding_.decide({}, kNowUs + Founding::kFreshUsMax + 1);
   EXPECT_TRUE(std::holds_alternative<FoundingWait>(decision));
 }
 
-TEST_F(FoundingRules, TheLowestIsPromised) {
+TEST_F(FoundingRules, PromisesToTheLowestId) {
   hears(3);
   hears(8);
   EXPECT_EQ(decides<FoundingPromise>().promise, promise_to(3));
 }
 
-TEST_F(FoundingRules, TheLowestThatPromisedNobodyIsPromised) {
+TEST_F(FoundingRules, SkipsCandidatesThatPromisedAnotherNode) {
   hears(3, promise_to(1));
   hears(8);
-  EXPECT_THAT(decides<FoundingWait>().reason, HasSubstr("the promise of node 0000000000000003"));
+  EXPECT_THAT(decides<FoundingWait>().reason, HasSubstr("to form the cluster yet from node 0000000000000003"));
 }
 
-TEST_F(FoundingRules, FoundsWithThePromisesOfAllInThisDirectory) {
+TEST_F(FoundingRules, RequiresAllPromisesForTheCurrentDirectory) {
   hears(3, promise_to(5));
   hears(8, {5, 999, address_of(5)});
-  EXPECT_THAT(decides<FoundingWait>().reason, HasSubstr("the promise of node 0000000000000008"));
+  EXPECT_THAT(decides<FoundingWait>().reason, HasSubstr("to form the cluster yet from node 0000000000000008"));
   hears(8, promise_to(5));
   EXPECT_EQ(decides<FoundingReady>().members.size(), 3u);
 }
 
-TEST_F(FoundingRules, WhoPromisedNeverFounds) {
+TEST_F(FoundingRules, NodeThatPromisedNeverFormsACluster) {
   hears(3, promise_to(5));
   hears(8, promise_to(5));
   decides<FoundingWait>(promise_to(3));
 }
 
-TEST_F(FoundingRules, PromiseIsKeptWhileItsNodeMayFound) {
+TEST_F(FoundingRules, PromiseIsKeptWhileItsCandidateIsViable) {
   hears(3);
   hears(8);
-  EXPECT_THAT(decides<FoundingWait>(promise_to(8)).reason, HasSubstr("founds the cluster as soon"));
+  EXPECT_THAT(decides<FoundingWait>(promise_to(8)).reason, HasSubstr("will form the cluster once"));
 }
 
 TEST_F(FoundingRules, PromiseMovesOnceItsNodePromisedAnother) {
@@ -113,14 +113,14 @@ TEST_F(FoundingRules, PromiseMovesOnceItsDirectoryIsGone) {
   EXPECT_EQ(decides<FoundingPromise>(gone).promise, promise_to(3));
 }
 
-TEST_F(FoundingRules, PromiseStaysWhileItsNodeIsSilent) {
+TEST_F(FoundingRules, PromiseStaysWhileItsNodeIsUnresponsive) {
   hears(3);
   hears(8);
   EXPECT_THAT(decides<FoundingWait>(promise_to(1)).reason,
               HasSubstr("127.0.0.1:17001, which does not answer"));
 }
 
-TEST_F(FoundingRules, ClusterInSightStopsFounding) {
+TEST_F(FoundingRules, ExistingClusterPreventsFormation) {
   hears(3, promise_to(5));
   hears(8, promise_to(5));
   Hello member_of_one = hello(member(8), {});
@@ -129,7 +129,7 @@ TEST_F(FoundingRules, ClusterInSightStopsFounding) {
   EXPECT_THAT(decides<FoundingWait>().reason, HasSubstr("is in cluster 000000000000004d"));
 }
 
-TEST_F(FoundingRules, WhereAllAreBoundTheLowestStartsAnew) {
+TEST_F(FoundingRules, LowestIdRestartsToBreakADeadlock) {
   hears(6);
   founding_ = Founding(member(5), {address_of(8)});
   Hello bound = hello(member(8), promise_to(5));
@@ -140,10 +140,10 @@ TEST_F(FoundingRules, WhereAllAreBoundTheLowestStartsAnew) {
   founding_ = Founding(member(9), {address_of(8)});
   founding_.heard(address_of(8), bound, kNowUs);
   EXPECT_THAT(decides<FoundingWait>(Promise{8, 555, address_of(8)}).reason,
-              HasSubstr("is to start anew"));
+              HasSubstr("will restart cluster formation"));
 }
 
-TEST_F(FoundingRules, WordsOfALostDirectoryAreVoid) {
+TEST_F(FoundingRules, IgnoresHellosFromALostDirectory) {
   hears(3);
   hears(8);
   Member renewed = member(8);

@@ -11,7 +11,7 @@ namespace {
 using testing::HasSubstr;
 using Nodes = std::vector<std::size_t>;
 
-/// `count` machines that all name all, themselves too.
+/// Adds `count` nodes, each with all of them as its seeds.
 Nodes add_all_naming_all(World& world, std::size_t count) {
   Nodes all;
   for (std::size_t i = 0; i < count; ++i) {
@@ -37,13 +37,13 @@ bool runs_until_one_cluster(World& world, const Nodes& nodes, uint64_t ms_max = 
   return world.run_until([&] { return world.is_one_cluster(nodes); }, ms_max);
 }
 
-/// The node that the others have to promise: the lowest id of those running.
+/// Returns the node with the lowest id, which is the one that forms the cluster.
 std::size_t lowest_of(World& world, const Nodes& nodes) {
   return *std::ranges::min_element(nodes, {},
                                    [&](std::size_t node) { return world.machine(node).self(); });
 }
 
-TEST(Founding, NodeWithoutSeedsFoundsAlone) {
+TEST(Founding, NodeWithoutSeedsFormsItsOwnCluster) {
   World world(1);
   world.add({});
   world.start(0);
@@ -59,14 +59,14 @@ TEST(Founding, NodeWithoutSeedsFoundsAlone) {
   EXPECT_EQ(world.machine(0).next_deadline_us(), Liveness::kNever);
 }
 
-TEST(Founding, NodeThatNamesOnlyItselfFoundsAlone) {
+TEST(Founding, SelfSeededNodeFormsItsOwnCluster) {
   World world(1);
   world.add({0});
   world.start(0);
   EXPECT_TRUE(runs_until_one_cluster(world, {0}, 50));
 }
 
-TEST(Founding, NodesThatNameAllFoundOne) {
+TEST(Founding, MutualSeedsFormOneCluster) {
   for (const std::size_t count : {2, 3, 5, 9}) {
     World world(count);
     const Nodes all = add_all_naming_all(world, count);
@@ -80,7 +80,7 @@ TEST(Founding, NodesThatNameAllFoundOne) {
   }
 }
 
-TEST(Founding, WaitsForTheLateOneAndNamesIt) {
+TEST(Founding, WaitsForAMissingSeedAndLogsIt) {
   World world(3);
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, {0, 1});
@@ -104,7 +104,7 @@ TEST(Founding, RingOfSeedsIsEnough) {
   EXPECT_TRUE(runs_until_one_cluster(world, {0, 1, 2, 3}, 5'000));
 }
 
-TEST(Founding, TwoThatNameEachOtherDoNotWaitForAThirdThatNamesThem) {
+TEST(Founding, MutualSeedsDoNotWaitForAnUnlistedNode) {
   World world(5);
   world.add({1});
   world.add({0});
@@ -142,8 +142,8 @@ TEST(Founding, FounderThatDiesWhileStoringStartsOver) {
     start_all(world, all);
     const std::size_t founder = lowest_of(world, all);
     ASSERT_TRUE(
-        world.run_until([&] { return world.has_logged(founder, "Founding cluster"); }, 5'000));
-    world.crash(founder);  // the document may have reached the disk or not
+        world.run_until([&] { return world.has_logged(founder, "Forming cluster"); }, 5'000));
+    world.crash(founder);  // The configuration may or may not have reached the disk.
     world.run_ms(2'000);
     for (const std::size_t node : all) {
       EXPECT_TRUE(node == founder || !world.machine(node).document());
@@ -170,7 +170,7 @@ TEST(Founding, FounderThatDiesAfterStoringHandsItOverLater) {
   EXPECT_EQ(world.machine(founder).document()->cluster_id, cluster);
 }
 
-TEST(Founding, PromisesToALostDirectoryAreGivenAnew) {
+TEST(Founding, PromisesToALostDirectoryAreGivenAgain) {
   World world(8);
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, all);
@@ -207,7 +207,7 @@ TEST(Founding, FounderWithALostDiskComesBackAsTheMemberItWas) {
   EXPECT_EQ(world.machine(founder).document()->cluster_id, cluster);
   EXPECT_TRUE(world.driver(founder).is_filling);
 
-  world.restart(founder);  // still not filled
+  world.restart(founder);  // Bootstrap has not finished yet.
   world.run_ms(100);
   EXPECT_TRUE(world.driver(founder).is_filling);
   world.step(founder, [](Membership& m, LocalTime now) { m.set_whole(true, now); });
@@ -217,7 +217,7 @@ TEST(Founding, FounderWithALostDiskComesBackAsTheMemberItWas) {
   EXPECT_FALSE(world.driver(founder).is_filling);
   world.step(founder, [](Membership& m, LocalTime now) { m.set_whole(false, now); });
   world.run_ms(100);
-  world.restart(founder);  // a record was damaged, and the copy not filled again
+  world.restart(founder);  // Restart during the bootstrap that follows a corrupt record.
   world.run_ms(100);
   EXPECT_TRUE(world.driver(founder).is_filling);
 }
@@ -262,11 +262,11 @@ TEST(Founding, ChangedAddressIsRefused) {
   world.run_ms(100);
   world.config(0).peer_address.port = 17001;
   world.restart(0);
-  EXPECT_THAT(fatal_of(world, 0), HasSubstr("knows this node as 127.0.0.1:17000, but it is to "
-                                            "announce itself as 127.0.0.1:17001"));
+  EXPECT_THAT(fatal_of(world, 0), HasSubstr("knows this node as 127.0.0.1:17000, but it is "
+                                            "configured to announce 127.0.0.1:17001"));
 }
 
-TEST(Founding, CopyOfADirectoryIsFoundOut) {
+TEST(Founding, DetectsAClonedDataDirectory) {
   World world(13);
   const Nodes all = add_all_naming_all(world, 2);
   start_all(world, all);
@@ -305,7 +305,7 @@ TEST(Founding, AddressInTwoClustersIsFatalForItsNodeAlone) {
   ASSERT_TRUE(runs_until_one_cluster(world, all));
   const std::string first = id_text(world.machine(0).document()->cluster_id);
   world.wipe(2);
-  world.config(2).seeds.clear();  // now it founds one of its own
+  world.config(2).seeds.clear();  // Without seeds, the node forms its own cluster.
   world.set_loss(1);
   world.start(2);
   world.run_ms(1'000);
@@ -323,7 +323,7 @@ TEST(Founding, AddressInTwoClustersIsFatalForItsNodeAlone) {
       0u);
 }
 
-TEST(Founding, DocumentOfALostDirectoryIsNotTaken) {
+TEST(Founding, ConfigOfALostDirectoryIsNotTaken) {
   World world(17);
   add_all_naming_all(world, 2);
   world.set_loss(1);
@@ -351,7 +351,7 @@ TEST(Founding, DocumentOfALostDirectoryIsNotTaken) {
   world.set_loss(0);
   const auto hears_the_new_one = [&] {
     const NodeId id = world.machine(1).self();
-    return world.has_logged(0, "the promise of node " + id_text(id)) ||
+    return world.has_logged(0, "to form the cluster yet from node " + id_text(id)) ||
            world.disk(0)->promised_to.node == id;
   };
   ASSERT_TRUE(world.run_until(hears_the_new_one, 1'000));
@@ -360,7 +360,7 @@ TEST(Founding, DocumentOfALostDirectoryIsNotTaken) {
   EXPECT_NE(world.machine(0).document()->cluster_id, 5u);
 }
 
-TEST(Founding, StrangersDoNotGetTheTagKeys) {
+TEST(Founding, NonMembersDoNotGetTheTagKeys) {
   World world(16);
   world.add({});
   const std::size_t stranger = world.add({0});
@@ -369,7 +369,7 @@ TEST(Founding, StrangersDoNotGetTheTagKeys) {
   world.config(stranger).auto_join = false;
   world.start(stranger);
   ASSERT_TRUE(world.run_until(
-      [&] { return world.has_logged(stranger, "auto-join is off; RING JOIN 127.0.0.2:17000 at"); },
+      [&] { return world.has_logged(stranger, "auto-join is off; run RING JOIN 127.0.0.2:17000 on"); },
       2'000));
   world.run_ms(5'000);
   EXPECT_FALSE(world.disk(stranger)->document);

@@ -73,7 +73,7 @@ TEST(HostileMessages, LeaveAClusterAsItIs) {
     const Sender& sender = std::visit([](auto& each) -> Sender& { return each.sender; }, message);
     if (world.driver(1).alive.contains(sender.node) ||
         sender.directory == world.machine(1).record().directory_id) {
-      continue;  // a member may change something, and a clone ends the node
+      continue;  // Members may make changes, and a message from a clone is fatal.
     }
     world.inject(1, pick_address(world), message);
   }
@@ -85,7 +85,7 @@ TEST(HostileMessages, LeaveAClusterAsItIs) {
   EXPECT_GT(world.machine(1).metrics().foreign_messages, 0u);
 }
 
-TEST(HostileMessages, DoNotBreakANodeThatFounds) {
+TEST(HostileMessages, DoNotDisruptClusterFormation) {
   for (uint64_t prng_seed = 1; prng_seed <= 20; ++prng_seed) {
     World world(prng_seed);
     world.add({0, 1});

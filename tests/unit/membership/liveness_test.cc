@@ -54,7 +54,7 @@ TEST_F(LivenessOfThree, HangIsSeenWithinThreeSeconds) {
   EXPECT_LE(ms_until(0, 2, true), 1'000u);
 }
 
-TEST_F(LivenessOfThree, CutIsSeenOnBothSidesAndOnlyThere) {
+TEST_F(LivenessOfThree, NetworkPartitionIsSeenOnBothSidesAndOnlyThere) {
   world_.cut(0, 2, true);
   EXPECT_LE(ms_until(0, 2, false), 2'100u);
   EXPECT_LE(ms_until(2, 0, false), 1'000u);
@@ -64,7 +64,7 @@ TEST_F(LivenessOfThree, CutIsSeenOnBothSidesAndOnlyThere) {
   EXPECT_LE(ms_until(0, 2, true), 1'000u);
 }
 
-TEST_F(LivenessOfThree, LostProbeHereAndThereIsNoDeath) {
+TEST_F(LivenessOfThree, ToleratesOccasionalProbeLoss) {
   world_.set_loss(0.05);
   world_.run_ms(60'000);
   world_.set_loss(0);
@@ -81,7 +81,7 @@ TEST_F(LivenessOfThree, IdleNodeWakesForARoundAndItsPeersProbesOnly) {
   EXPECT_LE(world_.driver(0).messages_sent - messages, 95u);
 }
 
-TEST_F(LivenessOfThree, OldAnswersDoNotRaiseTheDead) {
+TEST_F(LivenessOfThree, StaleAcksDoNotMarkANodeUp) {
   const NodeId other = world_.driver(2).self;
   world_.crash(2);
   ms_until(0, 2, false);
@@ -97,7 +97,7 @@ TEST_F(LivenessOfThree, OldAnswersDoNotRaiseTheDead) {
   EXPECT_FALSE(sees(0, 2));
 }
 
-TEST_F(LivenessOfThree, WholenessIsTold) {
+TEST_F(LivenessOfThree, BootstrapStatusIsGossiped) {
   world_.step(2, [](Membership& machine, LocalTime now) { machine.set_whole(true, now); });
   world_.run_ms(1'000);
   for (const MemberView& view : world_.machine(0).others()) {
@@ -130,7 +130,7 @@ class LivenessAlone : public testing::Test {
  protected:
   LivenessAlone() { liveness_.set_members(*sample_document(), 1, 7); }
 
-  /// Asks member 2, which answers at once by its own clock; the answer is read so much later.
+  /// Probes member 2, which replies immediately. The reply is read `read_later_ms` later.
   void ask_and_answer(uint64_t read_later_ms) {
     SwimEffects effects;
     liveness_.look_at(2, now_, &effects);
@@ -154,7 +154,7 @@ class LivenessAlone : public testing::Test {
   Liveness liveness_;
 };
 
-TEST_F(LivenessAlone, WhoWasJustTakenInIsUpUntilTheFirstQuestionStaysUnanswered) {
+TEST_F(LivenessAlone, NewMemberIsUpUntilAProbeTimesOut) {
   SwimEffects effects;
   EXPECT_FALSE(is_up());
   liveness_.expect(2, now_, &effects);
@@ -170,14 +170,14 @@ TEST_F(LivenessAlone, WhoWasJustTakenInIsUpUntilTheFirstQuestionStaysUnanswered)
   EXPECT_FALSE(is_up()) << "it is known by now";
 }
 
-TEST_F(LivenessAlone, WhoWasJustTakenInIsDownOnceItsLinkBreaks) {
+TEST_F(LivenessAlone, NewMemberIsDownOnceItsLinkBreaks) {
   SwimEffects effects;
   liveness_.expect(2, now_, &effects);
   liveness_.link_lost(2, now_, &effects);
   EXPECT_FALSE(is_up());
 }
 
-TEST_F(LivenessAlone, AnAnswerTellsItsSendersClock) {
+TEST_F(LivenessAlone, AckProvidesAClockReading) {
   ask_and_answer(2);
   EXPECT_EQ(liveness_.up_count(), 2u);
   const std::vector<ClockReading> readings = liveness_.clock_readings();
@@ -186,7 +186,7 @@ TEST_F(LivenessAlone, AnAnswerTellsItsSendersClock) {
   EXPECT_EQ(readings[0].unsure_ms, 2) << "half the round trip, and what is rounded off";
 }
 
-TEST_F(LivenessAlone, AnAnswerThatThisNodeSleptThroughTellsNoClock) {
+TEST_F(LivenessAlone, DelayedAckProvidesNoClockReading) {
   ask_and_answer(40'000);
   EXPECT_EQ(liveness_.up_count(), 2u);
   EXPECT_TRUE(liveness_.clock_readings().empty());

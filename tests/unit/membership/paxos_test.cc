@@ -20,8 +20,8 @@ DocumentPointer document_after(const ClusterDocument& before, uint64_t mark) {
   return next;
 }
 
-/// Acceptors and proposers on a network that loses, doubles and reorders. An acceptor's disk lags
-/// behind its memory until it answers; a crash falls back to the disk, a wipe makes it a stranger.
+/// One Paxos instance on a network that drops, duplicates and reorders messages. Acceptor state
+/// survives a crash. A node whose disk is wiped is no longer a voter.
 class Instance {
  public:
   Instance(uint64_t prng_seed, std::size_t voters) : prng_(prng_seed) {
@@ -50,7 +50,7 @@ class Instance {
     }
   }
 
-  /// Nothing is lost any more and one proposer goes on: something is chosen.
+  /// Runs one proposer on a reliable network until a value is chosen.
   void finish() {
     for (int attempt = 0; attempt < 50 && chosen_.empty(); ++attempt) {
       propose(0);
@@ -65,7 +65,7 @@ class Instance {
     node = {{node.voter.node, node.voter.directory + 1}, {}, {}, {}};
   }
 
-  /// The marks of all documents that any proposer saw chosen.
+  /// Returns the marks that identify the values that any proposer saw chosen.
   const std::set<uint64_t>& chosen() const { return chosen_; }
 
  private:
@@ -78,7 +78,7 @@ class Instance {
 
   void propose(std::size_t at) {
     Node& node = nodes_[at];
-    // Above all that it promised: so never a round used before, whatever a crash forgot.
+    // A ballot above the node's durable promise is never reused, even after a crash.
     const Ballot ballot{node.acceptor.promised.number + 1 + prng_() % 2, node.voter.node};
     if (!node.acceptor.prepare(number_after(before_), ballot)) {
       return;
@@ -126,7 +126,7 @@ class Instance {
     }
   }
 
-  /// What was answered was synced, so a crash loses the proposer alone.
+  /// Acceptors sync before they reply, so a crash loses only the proposer's state.
   void crash(std::size_t at) { nodes_[at].proposer.reset(); }
 
   void deliver_one() {
@@ -158,7 +158,7 @@ class Instance {
   std::set<uint64_t> chosen_;
 };
 
-TEST(Paxos, OneDocumentAnInstanceHoweverMessagesGo) {
+TEST(Paxos, ChoosesOneValueOnAnUnreliableNetwork) {
   std::size_t chosen_in_disorder = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 3'000; ++prng_seed) {
     SCOPED_TRACE("prng_seed " + std::to_string(prng_seed));
@@ -198,7 +198,7 @@ TEST(Paxos, AcceptorRefusesBelowItsPromiseAndForgetsEarlierInstances) {
   EXPECT_EQ(acceptor.document, nullptr);
 }
 
-TEST(Paxos, ProposerTakesTheDocumentOfTheHighestBallotMet) {
+TEST(Paxos, ProposerTakesTheConfigOfTheHighestBallotMet) {
   const DocumentPointer before = sample_document();
   const auto own = document_after(*before, 1);
   const auto low = document_after(*before, 2);

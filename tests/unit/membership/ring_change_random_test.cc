@@ -62,7 +62,7 @@ class Turmoil {
     world_.run_ms(below(2) == 0 ? below(50) : below(2'000));
   }
 
-  /// All is well again: the members that are left agree, and nothing moves any more.
+  /// Heals all faults. Returns whether the remaining members converge and finish their moves.
   bool calms_down() {
     world_.set_loss(0);
     for (std::size_t a = 0; a < count_; ++a) {
@@ -138,7 +138,7 @@ class Turmoil {
   std::shared_ptr<const ClusterDocument> last_;
 };
 
-TEST(RingChangeRandom, EachEpochHasOneDocumentThatFollowsFromTheOneBefore) {
+TEST(RingChangeRandom, EachEpochHasOneConfigThatFollowsFromTheOneBefore) {
   uint64_t epochs = 0;
   std::size_t calm = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 250; ++prng_seed) {
@@ -155,9 +155,9 @@ TEST(RingChangeRandom, EachEpochHasOneDocumentThatFollowsFromTheOneBefore) {
   EXPECT_GT(calm, 165u);
 }
 
-// Votes are lost where they were told before they were synced: so processes die around each sync
-// while two members propose different documents.
-TEST(RingChangeRandom, ProcessesThatDieAroundTheirVotesChooseOneDocument) {
+// A vote sent before it is synced could be lost. This test crashes nodes around each sync while
+// members propose different configurations.
+TEST(RingChangeRandom, ProcessesThatDieAroundTheirVotesChooseOneConfig) {
   uint64_t epochs = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 150; ++prng_seed) {
     SCOPED_TRACE("prng_seed " + std::to_string(prng_seed));
@@ -172,7 +172,7 @@ TEST(RingChangeRandom, ProcessesThatDieAroundTheirVotesChooseOneDocument) {
       world.start(node);
     }
     ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other({0, 1, 2}); }, 5'000));
-    world.set_loss(0.4);  // who learned what was chosen often is alone with it
+    world.set_loss(0.4);  // Often only one node learns the chosen value.
     for (int round = 0; round < 12; ++round) {
       for (std::size_t node = 0; node < 3; ++node) {
         RingChange change;

@@ -39,7 +39,7 @@ class RingChanges : public testing::Test {
     EXPECT_EQ(world_.document_violation(), "");
   }
 
-  /// Nodes 0…count-1 name each other and found a cluster.
+  /// Forms a cluster of `count` nodes that list each other as seeds.
   Nodes found(std::size_t count) {
     Nodes all;
     for (std::size_t i = 0; i < count; ++i) {
@@ -70,16 +70,16 @@ class RingChanges : public testing::Test {
     const auto owners = document(node).ring.flat_owners();
     return static_cast<std::size_t>(std::ranges::count(owners, world_.machine(node).self()));
   }
-  /// The lowest id of the nodes: it proposes the steps.
+  /// Returns the node with the lowest id, which proposes the phases of partition moves.
   std::size_t driver_of(const Nodes& nodes) {
     return *std::ranges::min_element(nodes, {},
                                      [&](std::size_t node) { return world_.machine(node).self(); });
   }
-  /// From now on it says that it is done with an epoch only where the test lets it.
+  /// Stops the node's automatic progress reports, so that the test controls them.
   void tell_by_hand(std::size_t node) {
     world_.step(node, [](Membership& machine, LocalTime now) { machine.set_progress({}, now); });
   }
-  /// Node 0 has a change staged that another of three accepts, and is gone before it hears of that.
+  /// Node 0 proposes a staged change and crashes before it learns that a peer accepted it.
   void crash_proposer_once_accepted() {
     const auto has_accepted = [&](std::size_t node) {
       return world_.disk(node)->acceptor.document != nullptr;
@@ -108,8 +108,8 @@ TEST_F(RingChanges, ANodeWithASeedJoinsAndGetsItsShare) {
   EXPECT_TRUE(world_.disk(joining)->promised_to.is_none());
 }
 
-// Shards take who joins for up; so membership has to say when it is not.
-TEST_F(RingChanges, WhoIsTakenInIsUpAtOnceAndDownIfItDiesThen) {
+// Shards assume that a new member is up, so membership must report it if it is down.
+TEST_F(RingChanges, NewMemberIsUpUntilItCrashes) {
   found(3);
   const std::size_t joining = start_newcomer();
   const NodeId newcomer = world_.machine(joining).self();
@@ -130,7 +130,7 @@ TEST_F(RingChanges, WhoIsTakenInIsUpAtOnceAndDownIfItDiesThen) {
 }
 
 // A member that hung for long may not have heard that the node at this address was removed.
-TEST_F(RingChanges, AWaitingNodeTakesNoPlaceInADocumentOlderThanItHasSeen) {
+TEST_F(RingChanges, WaitingNodeIgnoresAStaleConfig) {
   found(4);
   const auto old = world_.driver(0).installed;
   world_.crash(3);
@@ -166,7 +166,7 @@ TEST_F(RingChanges, FiveJoinOneAfterTheOther) {
   EXPECT_TRUE(settles(all));
 }
 
-TEST_F(RingChanges, SoManyThatNobodyCanAnswerAreRefusedAtOnce) {
+TEST_F(RingChanges, PendingChangesAreBounded) {
   constexpr int kWaitingMax = 256;
   const Nodes all = found(3);
   world_.part({0}, {1, 2}, true);
@@ -191,7 +191,7 @@ TEST_F(RingChanges, WithoutAutoJoinANodeWaitsForRingJoinAtAMember) {
   EXPECT_TRUE(settles({0, 1, 2, 3}));
 }
 
-TEST_F(RingChanges, AWaitingNodeIsTakenInByRingJoinAtItself) {
+TEST_F(RingChanges, AWaitingNodeIsAdmittedByRingJoinAtItself) {
   found(3);
   const std::size_t waiting = start_newcomer(false);
   world_.run_ms(2'000);
@@ -205,20 +205,20 @@ TEST_F(RingChanges, AWaitingNodeIsTakenInByRingJoinAtItself) {
   EXPECT_TRUE(settles({0, 1, 2, 3}));
 }
 
-TEST_F(RingChanges, AWaitingNodeIsAnsweredAlsoWhereItIsAMemberBeforeTheAnswer) {
+TEST_F(RingChanges, JoinGetsAReplyEvenIfTheConfigArrivesFirst) {
   found(3);
   const std::size_t waiting = start_newcomer(false);
   world_.run_ms(2'000);
   const auto asked = world_.request_change(waiting, change(ChangeKind::kJoin, World::text(2)));
   const auto is_proposing = [&] { return world_.disk(2)->acceptor.accepted != Ballot{}; };
   ASSERT_TRUE(world_.run_until(is_proposing, 500));
-  world_.cut(2, waiting, true);  // the answer is lost; the document comes from others
+  world_.cut(2, waiting, true);  // The reply is lost, but peers deliver the configuration.
   const auto is_member = [&] { return world_.machine(waiting).document() != nullptr; };
   ASSERT_TRUE(world_.run_until(is_member, 900));
   EXPECT_THAT(world_.change_outcome(waiting, asked), HasSubstr("may still take effect"));
 }
 
-TEST_F(RingChanges, ALeavingMemberHandsItsPlacesOverAndGoes) {
+TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   found(4);
   const auto asked = world_.request_change(3, change(ChangeKind::kLeave, ""));
   EXPECT_EQ(world_.change_outcome(3, asked), "ok");
@@ -252,7 +252,7 @@ TEST_F(RingChanges, ALeavingMemberStaysWhileItHoldsSomething) {
   EXPECT_TRUE(world_.run_until([&] { return world_.driver(3).left.has_value(); }, 2'000));
 }
 
-TEST_F(RingChanges, CopiesThatAreNotWholeHoldTheNextStepUp) {
+TEST_F(RingChanges, BootstrappingReplicasBlockTheNextPhase) {
   found(3);
   const std::size_t joining = start_newcomer();
   tell_by_hand(joining);
@@ -277,7 +277,7 @@ TEST_F(RingChanges, CopiesThatAreNotWholeHoldTheNextStepUp) {
   EXPECT_TRUE(world_.is_settled({0, 1, 2, 3}));
 }
 
-TEST_F(RingChanges, MembersTellTheDriverByWhichRTheyRead) {
+TEST_F(RingChanges, MembersReportTheirReadQuorum) {
   const std::size_t driver = driver_of(found(3));
   const std::size_t other = driver == 0 ? 1 : 0;
   world_.step(other, [](Membership& machine, LocalTime now) { machine.set_read_quorum(1, now); });
@@ -293,7 +293,7 @@ TEST_F(RingChanges, MembersTellTheDriverByWhichRTheyRead) {
   EXPECT_TRUE(world_.run_until(is_told, 5'000));
 }
 
-TEST_F(RingChanges, ThousandsOfCopiesThatGetWholeAreToldInAFewReports) {
+TEST_F(RingChanges, BootstrapProgressReportsAreBatched) {
   partition_count_ = 4'096;
   const Nodes members = {0, 1, 2, found(3).size()};
   for (const std::size_t member : {0, 1}) {
@@ -339,7 +339,7 @@ TEST_F(RingChanges, ADeadMemberIsRemovedAndGoesWhenItComesBack) {
   ASSERT_TRUE(settles({0, 1, 3}));
   world_.start(2);
   ASSERT_TRUE(world_.run_until([&] { return world_.driver(2).left.has_value(); }, 3'000));
-  EXPECT_THAT(*world_.driver(2).left, HasSubstr("is no member of cluster"));
+  EXPECT_THAT(*world_.driver(2).left, HasSubstr("was removed from cluster"));
 }
 
 TEST_F(RingChanges, ADeadMemberIsReplacedOneForOne) {
@@ -419,7 +419,7 @@ TEST_F(RingChanges, RefusalsAreAnsweredAtOnce) {
   found(2);
   EXPECT_THAT(
       world_.change_outcome(0, world_.request_change(0, change(ChangeKind::kLeave, "nobody")), 0),
-      HasSubstr("is called 'nobody'; members are node-"));
+      HasSubstr("ambiguous member 'nobody'; members are node-"));
   EXPECT_THAT(world_.change_outcome(
                   0, world_.request_change(0, change(ChangeKind::kJoin, World::text(1))), 0),
               HasSubstr("is a member already"));
@@ -430,7 +430,7 @@ TEST_F(RingChanges, RefusalsAreAnsweredAtOnce) {
       HasSubstr("no waiting node answers at 127.0.0.10:17000"));
 }
 
-TEST_F(RingChanges, ProposersAtOnceAllGetThrough) {
+TEST_F(RingChanges, ConcurrentProposersMakeProgress) {
   const Nodes all = found(5);
   std::vector<ChangeToken> asked;
   for (const std::size_t node : all) {
@@ -476,7 +476,7 @@ TEST_F(RingChanges, TheDriverDiesAtAnyPoint) {
   }
 }
 
-// Nobody wants another change meanwhile, and its proposer never comes back.
+// The proposer never returns, and no later proposal completes the change as a side effect.
 TEST_F(RingChanges, WhatWasAcceptedIsFinishedWithoutItsProposer) {
   found(3);
   crash_proposer_once_accepted();
@@ -491,7 +491,7 @@ TEST_F(RingChanges, WhatWasAcceptedIsFinishedAfterARestart) {
   EXPECT_TRUE(world_.run_until([&] { return has_staged(1) && has_staged(2); }, 10'000));
 }
 
-TEST_F(RingChanges, JoinDuringACutGoesThroughOnTheMajoritysSide) {
+TEST_F(RingChanges, JoinDuringANetworkPartitionGoesThroughOnTheMajoritysSide) {
   found(5);
   world_.part({0, 1}, {2, 3, 4}, true);
   world_.run_ms(2'000);
@@ -520,7 +520,7 @@ TEST_F(RingChanges, ForceNeedsNoMajorityAndTheOthersFollow) {
   EXPECT_FALSE(world_.driver(2).left) << "it grew from what this one had";
 }
 
-TEST_F(RingChanges, ForceOnOneSideOfACutEmptiesTheOtherSideThatWentOn) {
+TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
   found(3);
   world_.part({0}, {1, 2}, true);
   world_.run_ms(3'000);

@@ -14,7 +14,7 @@ namespace {
 using testing::HasSubstr;
 using testing::StartsWith;
 
-TEST(RingPlan, AnNOfItsOwnSplitsAPatternOffWithTheOwnersThatItHad) {
+TEST(RingPlan, CustomNCreatesALayerWithTheSameOwners) {
   const ClusterDocument start = founded(5, 16, 3);
   const ClusterDocument split = with_row(start, "a*", 2);
   ASSERT_EQ(split.ring.partition_count(), 32u);
@@ -34,7 +34,7 @@ TEST(RingPlan, AnNOfItsOwnSplitsAPatternOffWithTheOwnersThatItHad) {
   }
 }
 
-TEST(RingPlan, MoreCopiesAreOnNodesThatWouldStandIn) {
+TEST(RingPlan, RaisingNExtendsThePreferenceList) {
   const ClusterDocument end = settled(with_row(founded(6, 16, 3), "a*", 5));
   for (PartitionIndex p = 16; p < 32; ++p) {
     EXPECT_EQ(end.ring.owners(p).size(), 5u);
@@ -45,7 +45,7 @@ TEST(RingPlan, MoreCopiesAreOnNodesThatWouldStandIn) {
   EXPECT_EQ(settled(after(few, join_of(5))).ring.owners(16).size(), 5u);
 }
 
-TEST(RingPlan, WithoutItsNAPatternHasTheOwnersOfTheKeysAroundIt) {
+TEST(RingPlan, RemovingNRestoresTheEnclosingLayersOwners) {
   const ClusterDocument one = settled(with_row(founded(5, 16, 3), "a*", 1));
   EXPECT_EQ(one.ring.owners(16).size(), 1u);
   ClusterDocument next = next_document(one);
@@ -70,7 +70,7 @@ TEST(RingPlan, ANarrowerPatternIsSplitOffTheWiderOne) {
   EXPECT_EQ(settled(split).ring.owners(32).size(), 3u);
 }
 
-TEST(RingPlan, ALayerThatIsSplitOffWhileItsKeysMoveMovesOn) {
+TEST(RingPlan, NewLayerInheritsMovesInProgress) {
   const ClusterDocument moving = after(founded(3, 16, 3), join_of(4));
   const ClusterDocument split = with_row(moving, "a*", 2);
   for (const Move& move : moving.moves) {
@@ -82,9 +82,9 @@ TEST(RingPlan, ALayerThatIsSplitOffWhileItsKeysMoveMovesOn) {
   EXPECT_TRUE(std::ranges::equal(end.ring.owners(16), end.ring.owners(0).first(2)));
 }
 
-// Also owners of lists that stay as they are: a list may be short, and of what W of the longer one
-// have it may hold less than the new N reckons with.
-TEST(RingPlan, AnNThatFallsHoldsOnceAllOwnersHaveCaughtUp) {
+// Replicas must catch up even if their preference list does not change. A write acknowledged under
+// the old N may be on fewer of them than the new N assumes.
+TEST(RingPlan, LowerNAppliesOnceAllReplicasCatchUp) {
   const ClusterDocument few = settled(with_row(founded(3, 16, 3), "a*", 5));
   EXPECT_EQ(few.replicas_met(16), 5u);
   ClusterDocument falls = with_row(few, "a*", 3);
@@ -95,11 +95,11 @@ TEST(RingPlan, AnNThatFallsHoldsOnceAllOwnersHaveCaughtUp) {
   EXPECT_EQ(end.replicas_met(16), 3u);
   EXPECT_EQ(end.replicas_most(16), 3u);
   EXPECT_EQ(end.layers[0].falls_to, 0);
-  // Who is removed meanwhile takes along what others had yet to catch up with.
+  // A member removed in the meantime may hold writes that the others still lack.
   ClusterDocument removed = after(falls, remove_of(3));
   EXPECT_EQ(removed.replicas_met(16), 5u);
   EXPECT_EQ(settled(removed).replicas_met(16), 3u);
-  // One that falls further, or no more, begins anew, or ends.
+  // Lowering N again restarts the catch-up. Restoring N cancels it.
   EXPECT_EQ(with_row(falls, "a*", 2).replicas_met(16), 5u);
   EXPECT_EQ(settled(with_row(falls, "a*", 2)).replicas_met(16), 2u);
   EXPECT_EQ(settled(with_row(falls, "a*", 5)).replicas_met(16), 5u);
@@ -115,7 +115,7 @@ TEST(RingPlan, APartitionsNumberHas16Bits) {
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_copies("d*", 2)));
   const ClusterDocument before = next;
   EXPECT_THAT(add_layers(&next),
-              StartsWith("ERR at most 3 patterns can have had an n of their own: "
+              StartsWith("ERR at most 3 patterns can have their own replication factor (n); already used by: "
                          "a* b* c* "));
   EXPECT_EQ(next, before);
   next = next_document(document);
@@ -123,9 +123,9 @@ TEST(RingPlan, APartitionsNumberHas16Bits) {
   EXPECT_EQ(add_layers(&next), "") << "the cluster's own N needs none";
 }
 
-TEST(RingPlan, TheOnlyCopyOfAPatternsKeysIsNotRemoved) {
+TEST(RingPlan, TheOnlyReplicaOfAPatternsKeysIsNotRemoved) {
   const ClusterDocument end = settled(with_row(founded(3, 16, 3), "a*", 1));
-  EXPECT_THAT(refusal(end, remove_of(end.ring.owners(16)[0])), HasSubstr("holds the only copy of"));
+  EXPECT_THAT(refusal(end, remove_of(end.ring.owners(16)[0])), HasSubstr("holds the only replica of"));
 }
 
 }  // namespace

@@ -12,7 +12,7 @@
 namespace kindred::membership_test {
 namespace {
 
-/// Random changes and steps over one cluster, with members that lag behind and copies that fill.
+/// Applies random ring changes to a cluster with lagging members and bootstrapping replicas.
 class RandomChanges {
  public:
   explicit RandomChanges(uint64_t prng_seed) : prng_(prng_seed) {
@@ -135,7 +135,8 @@ class RandomChanges {
     document_ = std::move(next);
   }
 
-  /// A layer begins with the lists of the keys around it, at a step of both.
+  /// Checks that a new layer starts with the owners of its enclosing layer, and that the partition
+  /// epochs of both advance.
   void check_layers_added(const ClusterDocument& next) {
     const uint32_t count = next.ring.slot_partitions();
     std::vector<std::string> patterns;
@@ -157,8 +158,8 @@ class RandomChanges {
     return a == nullptr || b == nullptr ? a == b : *a == *b;
   }
 
-  /// Whoever serves the next epoch held W of every write in this one: it was an owner of old, or of
-  /// a list that steps to serving. Only removals may take a copy away.
+  /// Checks that every node serving the partition in the next epoch already holds a replica, unless
+  /// all previous owners were removed.
   void check_quorum_kept(const ClusterDocument& next, PartitionIndex p) {
     for (const NodeId node : next.serving_owners(p)) {
       const bool is_gift = std::ranges::none_of(document_.ring.owners(p), [&](NodeId owner) {

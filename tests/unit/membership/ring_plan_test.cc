@@ -35,7 +35,7 @@ TEST(RingPlan, JoinTakesThreeEpochsAndEndsBalanced) {
   EXPECT_FALSE(advance_moves(all_done(done), 2, &done));
 }
 
-TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
+TEST(RingPlan, PhaseChangeWaitsForMajoritiesAndBootstrap) {
   const ClusterDocument joined = after(founded(3, 16, 3), join_of(4));
   const PartitionIndex partition = joined.moves[0].partition;
   Progress progress = all_done(joined);
@@ -47,7 +47,7 @@ TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
   EXPECT_EQ(next.moves.back().phase, MovePhase::kReadNew);
 
   progress = all_done(joined);
-  progress[4].epoch = 1;  // whole, but not under this step
+  progress[4].epoch = 1;  // bootstrapped, but in an earlier epoch
   next = next_document(joined);
   EXPECT_FALSE(advance_moves(progress, 2, &next));
 
@@ -58,8 +58,8 @@ TEST(RingPlan, NoStepBeforeMajoritiesStoredTheLastAndNewCopiesAreWhole) {
   EXPECT_FALSE(advance_moves(progress, 2, &next)) << "the old owners' majority is missing";
 }
 
-// One that still goes by the old owners would answer a read with R=1 alone.
-TEST(RingPlan, OldOwnersThatMayStillBeReadHoldTheLastStepUp) {
+// An old owner that has not seen the new epoch could answer an R=1 read on its own.
+TEST(RingPlan, ReadableOldOwnersBlockTheLastPhase) {
   ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
   ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
@@ -74,7 +74,7 @@ TEST(RingPlan, OldOwnersThatMayStillBeReadHoldTheLastStepUp) {
   EXPECT_EQ(next.find_move(partition), nullptr);
 }
 
-TEST(RingPlan, AnOldOwnersOwnRCounts) {
+TEST(RingPlan, UsesEachOldOwnersReadQuorum) {
   ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
   ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
@@ -91,8 +91,9 @@ TEST(RingPlan, AnOldOwnersOwnRCounts) {
   EXPECT_EQ(next.find_move(partition), nullptr) << "whatever the driver's own R is";
 }
 
-// Where new owners are read, R of them may not hear of a removal at once: no way back.
-TEST(RingPlan, RemovedMemberDoesNotRollBackWhereNewOwnersAreRead) {
+// A move cannot roll back once reads use the new owners, because R of them may learn of the removal
+// late.
+TEST(RingPlan, RemovedMemberDoesNotRollBackWhenNewOwnersAreRead) {
   const ClusterDocument joined = after(after(founded(3, 16, 3), join_of(4)), join_of(5));
   ClusterDocument read_new = next_document(joined);
   ASSERT_TRUE(advance_moves(all_done(joined), 2, &read_new));
@@ -145,7 +146,7 @@ TEST(RingPlan, RemovedMemberIsOffTheListsAtOnceAndItsMovesAreRolledBack) {
   EXPECT_EQ(settled(without_one).ring.copies(), 3u);
 }
 
-TEST(RingPlan, ReplacementGetsTheDeadOnesPlaces) {
+TEST(RingPlan, ReplacementInheritsTheReplicaAssignments) {
   const ClusterDocument start = settled(after(founded(3, 32, 3), join_of(4)));
   const ClusterDocument replaced = after(start, replace_of(2, 9));
   const ClusterDocument end = settled(replaced);
@@ -169,7 +170,7 @@ TEST(RingPlan, RefusalsSayWhatIsWrongAndWhatToDo) {
   const ClusterDocument alone = founded(1, 16, 3);
   EXPECT_THAT(refusal(alone, leave_of(1)), HasSubstr("the last member that can hold data"));
   EXPECT_THAT(refusal(founded(2, 16, 1), remove_of(1)),
-              HasSubstr("holds the only copy of 8 partitions; RING LEAVE hands them over"));
+              HasSubstr("holds the only replica of 8 partitions; use RING LEAVE to transfer them"));
   EXPECT_THAT(refusal(three, replace_of(1, 2)), HasSubstr("node-2 (127.0.0.1:17002) is a member"));
 }
 
@@ -212,7 +213,7 @@ TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
   }
 }
 
-TEST(RingPlan, PlanTellsWhereReplicasShareANodeOrAZone) {
+TEST(RingPlan, ReportsReplicasThatShareANodeOrZone) {
   ClusterDocument two = founded(2, 16, 3);
   EXPECT_EQ(plan_staged(two).crowded.size(), 16u);
   ClusterDocument zones = founded(3, 16, 3);

@@ -4,8 +4,7 @@
 
 #include "replication/membership/ring_plan.h"
 
-// What tests of planned ring changes share: small clusters, changes, and members that have done
-// all.
+// Shared helpers for the tests of ring change planning.
 
 namespace kindred::membership_test {
 
@@ -14,26 +13,26 @@ StagedChange leave_of(NodeId id);
 StagedChange remove_of(NodeId id);
 StagedChange replace_of(NodeId gone, NodeId next);
 
-/// Members 1..n, whose partitions lie where the claim puts them.
+/// Returns a cluster of members 1..n with partitions assigned by the ring claim.
 ClusterDocument founded(std::size_t members, uint32_t partitions, uint32_t replicas);
 
-/// The document after a change, or the test fails.
+/// Returns the configuration after `change`. Fails the test if the change is refused.
 ClusterDocument after(const ClusterDocument& document, const StagedChange& change);
 
-/// Why the change is refused; the test fails where it changes anything all the same.
+/// Returns why `change` is refused. Fails the test if the configuration is modified anyway.
 std::string refusal(const ClusterDocument& document, const StagedChange& change);
 
-/// Everybody has stored the document, is whole, and holds nothing that it should not.
+/// Returns progress in which all members have stored the configuration and finished all transfers.
 Progress all_done(const ClusterDocument& document);
 
-/// The document after all its moves.
+/// Returns the configuration after all its moves have completed.
 ClusterDocument settled(ClusterDocument document);
 
 std::size_t places_of(const ClusterDocument& document, NodeId node);
 
 Keyspace with_copies(std::string pattern, uint8_t copies);
 
-/// The document after KEYSPACE SET, or the test fails.
+/// Returns the configuration after KEYSPACE SET. Fails the test if that is refused.
 ClusterDocument with_row(const ClusterDocument& document, std::string pattern, uint8_t copies);
 
 }  // namespace kindred::membership_test

@@ -296,7 +296,7 @@ void World::at(uint64_t time_us, std::function<void()> call) {
   events_.emplace(time_us, std::move(call));
 }
 
-/// A vote is told once it is synced, or once its instance is over.
+/// Checks that a vote is sent only after it is synced or its Paxos instance is decided.
 void World::check_vote(std::size_t from, DocumentNumber instance, Ballot ballot, bool is_accepted) {
   const NodeRecord& record = *disk(from);
   const bool is_over = record.document != nullptr && number_of(*record.document) >= instance;

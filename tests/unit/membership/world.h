@@ -16,9 +16,9 @@
 
 namespace kindred::membership_test {
 
-/// A few nodes' membership machines on one thread and one virtual clock, with a network that
-/// delays, loses and cuts, and disks that hold what was synced. The same `prng_seed` gives the same
-/// run. Messages and records go through their encodings.
+/// Simulates the membership state machines of several nodes on one thread with a virtual clock. The
+/// network can delay and drop messages or partition, and disks keep synced data. Messages and
+/// records are serialized. The same `prng_seed` reproduces the same run.
 class World {
  public:
   struct Settings {
@@ -26,7 +26,7 @@ class World {
     double loss = 0;
     uint64_t sync_us_max = 5'000;
   };
-  /// What a node's driver has been told.
+  /// Records the outputs of a node's state machine.
   struct Driver {
     std::shared_ptr<const ClusterDocument> installed;
     NodeId self = 0;
@@ -48,7 +48,7 @@ class World {
   World(uint64_t prng_seed, Settings settings);
   ~World();
 
-  /// A machine with an empty disk at address(index); `seeds` are indexes. Not started.
+  /// Adds a stopped node with an empty disk and returns its index. `seeds` are node indexes.
   std::size_t add(const std::vector<std::size_t>& seeds);
   static Address address(std::size_t index);
   MembershipConfig& config(std::size_t node);
@@ -56,14 +56,14 @@ class World {
   void start(std::size_t node);
   /// The process dies: unsynced writes may or may not reach the disk, the others' links break.
   void crash(std::size_t node);
-  /// crash(), and start() on what the disk holds.
+  /// Crashes the node and starts it again from its disk.
   void restart(std::size_t node);
-  /// crash(), and an empty disk.
+  /// Crashes the node and erases its disk.
   void wipe(std::size_t node);
-  /// The process stands still, its links stay.
+  /// Freezes or resumes the node without closing its connections.
   void hang(std::size_t node, bool hangs);
   void cut(std::size_t a, std::size_t b, bool is_cut);
-  /// Cuts, or mends, all links between the two sides.
+  /// Creates or heals a network partition between two groups of nodes.
   void part(const std::vector<std::size_t>& side, const std::vector<std::size_t>& other,
             bool is_cut);
   void set_loss(double loss) { settings_.loss = loss; }
@@ -71,7 +71,7 @@ class World {
   void set_clock_ahead_ms(std::size_t node, int64_t ahead_ms);
 
   void run_ms(uint64_t ms);
-  /// Runs on until `holds`, at most `ms_max`; whether it held.
+  /// Runs until `holds` is true. Returns false if `ms_max` passes first.
   bool run_until(const std::function<bool()>& holds, uint64_t ms_max);
 
   bool is_running(std::size_t node) const;
@@ -82,9 +82,9 @@ class World {
   uint64_t now_ms() const { return now_us_ / 1000; }
   /// Hands a message over as if it came from the network.
   void inject(std::size_t node, const Address& from, const MembershipMessage& message);
-  /// In front of what the node sends.
+  /// Returns the sender header of the node's messages.
   Sender sender(std::size_t node);
-  /// Asks a node for a ring change; change_outcome() tells what came of it.
+  /// Requests a ring change. Use change_outcome() to get the result.
   ChangeToken request_change(std::size_t node, const RingChange& change);
   ChangeToken request_edit(std::size_t node, const Membership::DocumentEdit& edit);
   ChangeToken commit_staged(std::size_t node);
@@ -97,14 +97,14 @@ class World {
 
   /// All of `nodes` are members of one cluster, which lists exactly them.
   bool is_one_cluster(const std::vector<std::size_t>& nodes);
-  /// As is_one_cluster(), and no partition moves nor is anything staged or left over.
+  /// Like is_one_cluster(), but also requires equal configurations with no moves or staged changes.
   bool is_settled(const std::vector<std::size_t>& nodes);
-  /// Each sees all the others up.
+  /// Returns whether the nodes form one cluster and all consider each other up.
   bool all_see_each_other(const std::vector<std::size_t>& nodes);
   bool has_logged(std::size_t node, const std::string& part);
-  /// What was seen of two clusters on disks that share a member's address; empty when all is well.
+  /// Returns an error if two stored clusters shared a member's address, or else an empty string.
   const std::string& violation() const { return violation_; }
-  /// Two documents of one number on disks, or one that does not follow from the one before.
+  /// Returns an error if stored configurations conflicted or one was not a valid successor.
   const std::string& document_violation() const { return document_violation_; }
 
   std::mt19937_64& prng() { return prng_; }

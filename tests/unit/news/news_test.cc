@@ -18,7 +18,7 @@ namespace {
 constexpr uint32_t kStringEvents = event_class::kKeyevent | event_class::kString;
 using Texts = std::vector<std::string>;
 
-/// Three nodes whose messages pass through their bytes.
+/// Three nodes that exchange serialized messages.
 class News : public testing::Test {
  protected:
   struct Desk final : ChangeFeedPorts, PollPorts {
@@ -109,7 +109,7 @@ class News : public testing::Test {
     pass_ms(50);
     at(id).feed->note_caches_fill();
   }
-  /// The sum, and whether all answered.
+  /// Polls the cluster. Returns the sum of the replies and whether all nodes replied.
   std::pair<uint64_t, bool> polled_within(uint64_t ms) {
     polled_ = {};
     at(1).polls.ask({}, Polls::Scope::kCluster, now_.mono_us / 1000 + 500,
@@ -129,14 +129,14 @@ class News : public testing::Test {
   std::pair<uint64_t, bool> polled_;
 };
 
-TEST_F(News, NothingIsSaidWhereNothingIsWanted) {
+TEST_F(News, SendsNothingWithoutSubscribers) {
   messages_ = 0;
   write(1);
   pass_ms(10'000);
   EXPECT_EQ(messages_, 0U);
 }
 
-TEST_F(News, EachNodeHearsWhatItWantsAndNoCacheIsDroppedWhereNothingIsLost) {
+TEST_F(News, NodesReceiveOnlySubscribedEvents) {
   at(2).feed->set_classes(kStringEvents, false, now_);
   track(3);
   EXPECT_EQ(at(1).wanted, kStringEvents | kWantChangedKeys);
@@ -145,7 +145,7 @@ TEST_F(News, EachNodeHearsWhatItWantsAndNoCacheIsDroppedWhereNothingIsLost) {
   EXPECT_EQ(heard_within(3, 0), Texts{"drop k"});
 }
 
-TEST_F(News, WhatAClientSetHoldsAtAllNodesAlsoAfterARestart) {
+TEST_F(News, EventClassesPropagateAndSurviveARestart) {
   at(1).feed->set_classes(kStringEvents, true, now_);
   pass_ms(50);
   EXPECT_EQ(at(3).classes, kStringEvents);
@@ -168,7 +168,7 @@ TEST_F(News, ALostReportOrARestartDropsTheCaches) {
   EXPECT_EQ(heard_within(3, 50).at(0), "drop all");
 }
 
-TEST_F(News, CachesAreDroppedEachSecondWhileAMemberIsUpAndSilent) {
+TEST_F(News, CachesAreDroppedEachSecondWhileAMemberIsUpAndUnresponsive) {
   track(3);
   mute_ = 1;
   for (int second = 0; second < 5; ++second) {
@@ -181,14 +181,14 @@ TEST_F(News, CachesAreDroppedEachSecondWhileAMemberIsUpAndSilent) {
   EXPECT_EQ(heard_within(3, 100'000), Texts{});
 }
 
-TEST_F(News, AWriteThatReadsMayMissIsToldAgain) {
+TEST_F(News, UnsettledWriteIsInvalidatedTwice) {
   track(3);
   write(1, /*is_settled=*/false);
   EXPECT_EQ(heard_within(3, 900), Texts{"drop k"});
   EXPECT_EQ(heard_within(3, 5000), Texts{"drop k"});
 }
 
-TEST_F(News, ASilentMemberHoldsUpOnePoll) {
+TEST_F(News, AnUnresponsiveMemberHoldsUpOnePoll) {
   EXPECT_EQ(polled_within(50), std::pair(6UL, true));
   mute_ = 3;
   EXPECT_EQ(polled_within(550), std::pair(3UL, false));
@@ -197,7 +197,7 @@ TEST_F(News, ASilentMemberHoldsUpOnePoll) {
   EXPECT_EQ(polled_within(50), std::pair(6UL, true));
 }
 
-TEST(NewsMessages, AreReadAsWrittenAndNotInPart) {
+TEST(NewsMessages, RoundTripAndRejectTruncation) {
   const NewsMessage messages[] = {
       ChangeReport{1,
                    2,

@@ -9,7 +9,7 @@ namespace {
 
 using namespace node_test;
 
-/// What a peer sends when it coordinates a write.
+/// Delivers a write coordinated by a peer and returns the acknowledgement, if any.
 ReplicateAck replicate(Node& node, const State& state, MessageId id = 55) {
   const std::string record = node.ports.records.add(state);
   node.shard().receive(
@@ -18,7 +18,7 @@ ReplicateAck replicate(Node& node, const State& state, MessageId id = 55) {
   return acks.empty() ? ReplicateAck{} : *acks[0].as<ReplicateAck>();
 }
 
-TEST(Replica, MergesStoresAndTellsWhatItHeld) {
+TEST(Replica, MergesStoresAndReportsItsPreviousDot) {
   Node node;
   const State mine = put_state({stamp_ms_from(node.now, -9), 8}, "mine");
   node.ports.hold("k", mine);
@@ -69,7 +69,7 @@ TEST(Replica, ServesDigestsAndStates) {
   EXPECT_EQ(reply.status, FetchStatus::kOk);
 }
 
-TEST(Quarantine, MakesTheCopyFillUnderANewActor) {
+TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   Node node;
   const ActorId before = node.actor();
   node.ports.damaged.insert("k");
@@ -85,7 +85,7 @@ TEST(Quarantine, MakesTheCopyFillUnderANewActor) {
   EXPECT_EQ(node.ports.held("k"), some_state(node)) << "it stores what comes";
 }
 
-// The read found the copy whole, waited for the engine, and comes back to one that lost the key.
+// The replica loses the key while requests are waiting for the storage engine.
 TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
@@ -105,7 +105,8 @@ TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
   EXPECT_EQ(node.ports.stores[0].key.hint_for, kRoundMarks) << "the loss, and none of the writes";
 }
 
-/// The copy after a crash that left the engine's marks, and a node record that says "whole".
+/// Returns the replica's state after a restart that finds the stored round mark, with a node record
+/// that still says that bootstrap is complete.
 CopyState after_a_crash(const Node& crashed) {
   Node started;
   const KeyRef mark = KeyRef::round_mark(kPartition, KeyPartitions(kPartitions));
@@ -114,14 +115,14 @@ CopyState after_a_crash(const Node& crashed) {
   return started.copy_state();
 }
 
-TEST(Quarantine, LeavesTheCopyFillingAfterACrash) {
+TEST(Quarantine, LeavesTheReplicaBootstrappingAfterACrash) {
   Node node;
   EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
 }
 
-TEST(Quarantine, OfAMarkOrALogRecordLeavesTheCopyFillingAfterACrash) {
+TEST(Quarantine, CorruptMarkOrLogRecordForcesBootstrapAfterACrash) {
   for (const bool is_mark : {true, false}) {
     Node node;
     const KeyPartitions partitions(kPartitions);
@@ -131,7 +132,7 @@ TEST(Quarantine, OfAMarkOrALogRecordLeavesTheCopyFillingAfterACrash) {
   }
 }
 
-TEST(Quarantine, LeavesTheRecordWhereItsLossIsRefused) {
+TEST(Quarantine, KeepsTheRecordIfTheLossCannotBeStored) {
   Node node;
   node.ports.store_status = StoreStatus::kFailed;
   node.shard().found_corrupt(Node::key("k"));
@@ -139,7 +140,7 @@ TEST(Quarantine, LeavesTheRecordWhereItsLossIsRefused) {
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
 }
 
-TEST(Quarantine, IsForgottenOnceTheCopyIsFilled) {
+TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   for (int source = 0; source < 2; ++source) {
@@ -154,7 +155,7 @@ TEST(Quarantine, IsForgottenOnceTheCopyIsFilled) {
   EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
 }
 
-TEST(Emptying, LeavesTheCopyFillingAfterACrash) {
+TEST(Emptying, LeavesTheReplicaBootstrappingAfterACrash) {
   Node node;
   const Round agreed = stamp_ms_from(node.now, -1000);
   const std::string record = node.ports.records.add(some_state(node));
@@ -169,14 +170,14 @@ TEST(Emptying, LeavesTheCopyFillingAfterACrash) {
   EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
 }
 
-TEST(Quarantine, ALoneCopyHasNobodyToAsk) {
+TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   Node node({1});
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
 }
 
-TEST(Fill, IsWholeAfterMergingFromEnoughOthers) {
+TEST(Fill, IsBootstrappedAfterMergingFromEnoughOthers) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -229,7 +230,7 @@ TEST(Fill, BeginsAgainWhenAStoreFails) {
   EXPECT_EQ(asked[0].to, 2U) << "the actor has ended: what was merged before does not count";
 }
 
-TEST(Fill, GoesOnWithAnotherSourceWhenOneGoesDown) {
+TEST(Fill, ContinuesWithAnotherSourceWhenOneGoesDown) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -241,7 +242,7 @@ TEST(Fill, GoesOnWithAnotherSourceWhenOneGoesDown) {
   EXPECT_EQ(asked[0].to, 3U);
 }
 
-TEST(Fill, AloneIsWholeAtOnce) {
+TEST(Fill, SoleReplicaFinishesImmediately) {
   Node node({1});
   node.shard().copies().at(kPartition).state = CopyState::kFilling;
   node.pass_ms(5);
@@ -267,7 +268,7 @@ TEST(Count, FollowsWritesDeletesAndExpiry) {
   EXPECT_EQ(count.live(node.now.cluster_ms), 1U);
 }
 
-TEST(Copies, APromisedWriteThatTheEngineRefusedEndsTheActorAndFillsTheCopy) {
+TEST(Copies, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   Node node;
   node.ports.store_status = StoreStatus::kDone;
   node.submit(Node::set("v"));
@@ -281,19 +282,19 @@ TEST(Copies, APromisedWriteThatTheEngineRefusedEndsTheActorAndFillsTheCopy) {
   EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
-TEST(Copies, ARefusedWriteThatWasNotPromisedOnlyChangesTheCount) {
+TEST(Copies, LostUnacknowledgedWriteOnlyChangesTheCount) {
   Node node;
   node.submit(Node::set("v"));
   const ActorId actor = node.actor();
   const State held = node.ports.held("k");
   const State nothing;
   node.shard().lost(Node::key("k"), /*was_promised=*/false, held, &nothing, node.now);
-  EXPECT_EQ(node.actor(), actor);  // stored() ends it
+  EXPECT_EQ(node.actor(), actor);  // Only stored() retires the actor.
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
   EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
-TEST(Replica, StoresAsSafelyAsItsOwnWritesAndPromisesNoMoreThanItsEngineCan) {
+TEST(Replica, DurabilityRespectsLocalConfigAndEngine) {
   ShardConfig config = Node::default_config();
   config.durability = Durability::kMemory;
   config.engine_can_sync = false;

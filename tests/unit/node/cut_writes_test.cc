@@ -28,7 +28,7 @@ bool goes_on(uint8_t type, What what, std::vector<std::string_view> arguments,
       node_test::Node::modify(Modification::kElements, 0, encode_request(request)));
 }
 
-TEST(CutWrites, TakeWhatNeedsNothingThatIsThere) {
+TEST(CutWrites, AllowUnconditionalWrites) {
   const std::string score = score_bytes(1);
   EXPECT_TRUE(goes_on(kTypeHash, What::kPut, {"f", "1"}));
   EXPECT_TRUE(goes_on(kTypeHash, What::kRemove, {"f"}));
@@ -47,7 +47,7 @@ TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
   ShardConfig config = Node::default_config();
   config.quorum.is_sloppy = true;
   Node node({1, 2, 3}, config);
-  // These end in their order, so the next two take their places in the table the other way round.
+  // These reads finish in order, so the next two requests reuse their table slots in reverse.
   node.submit(Node::read());
   node.submit(Node::read());
   for (const auto& fetch : node.ports.take<Fetch>()) {
@@ -71,7 +71,7 @@ TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
   EXPECT_TRUE(held.siblings[0].value.bytes().ends_with("last"));
 }
 
-TEST(CutWrites, LeaveWhatLooksFirstToThoseWhoSeeAQuorum) {
+TEST(CutWrites, ExcludeWritesThatDependOnCurrentState) {
   const std::string score = score_bytes(1);
   EXPECT_FALSE(goes_on(kTypeHash, What::kPutIfAbsent, {"f", "1"}));
   EXPECT_FALSE(goes_on(kTypeHash, What::kIncrement, {"f"}));

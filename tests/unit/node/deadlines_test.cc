@@ -19,7 +19,7 @@ class DeadlinesTest : public ::testing::Test {
   Deadlines deadlines_;
 };
 
-TEST_F(DeadlinesTest, EachIsDueOnceAtTheTickBehindItsTime) {
+TEST_F(DeadlinesTest, FiresOnceOnTheTickAfterTheDeadline) {
   EXPECT_TRUE(expired(10 * kTickUs).empty());
   deadlines_.add(1, 12 * kTickUs);
   deadlines_.add(2, 12 * kTickUs + 1);
@@ -31,8 +31,8 @@ TEST_F(DeadlinesTest, EachIsDueOnceAtTheTickBehindItsTime) {
   EXPECT_TRUE(deadlines_.empty());
 }
 
-// One that ends lets the next of its queue begin, whose time may be over too.
-TEST_F(DeadlinesTest, WhatIsAddedLateAsOthersExpireIsDueAtTheNextTick) {
+// A request that times out starts the next one in its queue, which may already be overdue.
+TEST_F(DeadlinesTest, OverdueEntryAddedByACallbackFiresByTheNextTick) {
   for (const uint64_t ticks_ahead : {1, 3, 5000}) {
     SCOPED_TRACE(ticks_ahead);
     Deadlines deadlines;

@@ -1,10 +1,10 @@
-// Exchanges between the shards of whole nodes.
+// Tests anti-entropy exchanges between nodes.
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred::exchange_test {
 namespace {
 
-/// `keys` alike on all nodes, then `differing` of them written at some and not at others.
+/// Stores `keys` keys on all nodes, then makes `differing` writes that each reach only one node.
 void fill(World& world, uint64_t keys, uint64_t differing) {
   for (uint64_t i = 0; i < keys; ++i) {
     const KeyRef key = world.key(i);
@@ -34,7 +34,7 @@ void expect_equal(World& world) {
   }
 }
 
-TEST(Exchange, MakesTwoCopiesEqualWhateverDiffers) {
+TEST(Exchange, MakesTwoReplicasEqualWhateverDiffers) {
   for (uint64_t prng_seed = 1; prng_seed <= 60; ++prng_seed) {
     World world(prng_seed);
     world.pending_loads_of_100 = prng_seed % 3 == 0 ? 30 : 0;
@@ -51,7 +51,7 @@ TEST(Exchange, MakesTwoCopiesEqualWhateverDiffers) {
   }
 }
 
-TEST(Exchange, OfEqualCopiesIsOneQuestion) {
+TEST(Exchange, EqualReplicasNeedOneRoundTrip) {
   World world(1);
   fill(world, 300, 0);
   world.messages = 0;
@@ -61,7 +61,7 @@ TEST(Exchange, OfEqualCopiesIsOneQuestion) {
   EXPECT_EQ(report.keys_compared, 0U);
 }
 
-TEST(Exchange, FillsAnEmptyCopyFromEitherSide) {
+TEST(Exchange, FillsAnEmptyReplicaFromEitherSide) {
   for (const NodeId asking : {1, 2}) {
     World world(3);
     for (uint64_t i = 0; i < 3000; ++i) {
@@ -95,7 +95,7 @@ TEST(Exchange, CostsInProportionToWhatDiffers) {
   }
 }
 
-TEST(Exchange, OfOneKeyWrittenOnBothSidesKeepsBothVersions) {
+TEST(Exchange, KeepsBothConcurrentVersions) {
   World world(5);
   const KeyRef key = world.key(1);
   world.peer(1).hold(key, world.state(1, 1'600'000'000'001, "one"), world.now);
@@ -107,7 +107,7 @@ TEST(Exchange, OfOneKeyWrittenOnBothSidesKeepsBothVersions) {
   EXPECT_EQ(state.siblings.size(), 2U);
 }
 
-TEST(AntiEntropy, ARepairThatIsAskedForComparesAnewBesideARunningExchange) {
+TEST(AntiEntropy, ManualRepairStartsItsOwnExchange) {
   World world(6);
   fill(world, 100, 0);
   Shard& asking = world.peer(1).shard();
@@ -119,7 +119,7 @@ TEST(AntiEntropy, ARepairThatIsAskedForComparesAnewBesideARunningExchange) {
   EXPECT_EQ(asking.metrics().exchanges, 2U);
 }
 
-TEST(Exchange, EndsWithoutHarmWhereMessagesAreLost) {
+TEST(Exchange, EndsWithoutHarmWhenMessagesAreLost) {
   World world(6);
   fill(world, 500, 200);
   world.loses_answers = true;
@@ -135,7 +135,7 @@ TEST(Exchange, EndsWithoutHarmWhereMessagesAreLost) {
   expect_equal(world);
 }
 
-TEST(Exchange, FailsWhereTheEngineRefuses) {
+TEST(Exchange, FailsWhenTheEngineRefuses) {
   World world(7);
   fill(world, 100, 50);
   world.peer(1).refuses_stores = true;
@@ -162,9 +162,9 @@ TEST(Exchange, WithADownOwnerFailsAtOnce) {
   EXPECT_EQ(report.exchanges, 1U);
 }
 
-TEST(AntiEntropy, AllRootsAreComparedAtOnceButFewExchangesGoOn) {
+TEST(AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   World world(11, 3);
-  for (uint64_t i = 0; i < 400; ++i) {  // of all partitions, each at one node alone
+  for (uint64_t i = 0; i < 400; ++i) {  // Keys span all partitions, each on one node only.
     std::string name = "any:" + std::to_string(i);
     const KeyRef key = make_key(name, kPartitions);
     world.peer(1 + i % 3).hold(key, world.state(1, 1'600'000'000'000 + i, "v"), world.now);

@@ -14,7 +14,7 @@
 #include "protocol/record/record.h"
 #include "replication/shard/shard.h"
 
-// Shards of whole nodes over engines that are maps.
+// A test cluster of real shards whose storage engines are in-memory maps.
 
 namespace kindred::exchange_test {
 
@@ -35,7 +35,7 @@ inline bool carries_entries(const Message& message) {
   return append != nullptr && !append->entries.empty();
 }
 
-/// A node with one shard. Storage answers in its own time, after the step.
+/// A node with one shard. Storage reads can complete asynchronously.
 class Peer final : public ShardPorts {
  public:
   Peer(World& world, NodeId id);
@@ -43,7 +43,7 @@ class Peer final : public ShardPorts {
   Shard& shard() { return shard_; }
   const MerkleTree& tree() { return shard_.copies().at(kPartition).tree.tree(); }
   std::map<std::string, std::string>& engine() { return engine_; }
-  /// What was in the engine before the node started.
+  /// Stores a key as if the node had found it in the engine at startup.
   void hold(const KeyRef& key, const State& state, Now now) {
     std::string stored;
     encode_stored_key(key, &stored);
@@ -104,13 +104,13 @@ class Peer final : public ShardPorts {
   }
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   uint64_t random() override;
-  /// Does what a worker does at the end of each turn of its event loop.
+  /// Does what a worker does at the end of each event loop iteration.
   void end_turn();
 
   std::map<RepairToken, RepairReport> reports;
   std::map<ClientToken, Outcome> outcomes;
   std::map<ClientToken, ScanPage> pages;
-  KeyPartitions partitions{kPartitions};  // as the document installed last has them
+  KeyPartitions partitions{kPartitions};  // from the last installed configuration
   bool refuses_stores = false;
   bool stalls_log = false;                          // log records never reach the engine
   bool stalls_data = false;                         // keys never reach the engine
@@ -125,8 +125,8 @@ class Peer final : public ShardPorts {
   Shard shard_;
 };
 
-/// Nodes 1, 2 and so on, of which the first `copies` (all, where it is 0) hold all partitions;
-/// messages pass through their bytes.
+/// A cluster of nodes numbered from 1 that exchange serialized messages. The first `copies` nodes
+/// (all nodes if it is 0) replicate every partition.
 class World {
  public:
   explicit World(uint64_t prng_seed, uint32_t nodes = 2, uint32_t copies = 0) : random(prng_seed) {
@@ -148,7 +148,7 @@ class World {
     install(1);
   }
 
-  /// In the document; the lists of all partitions are as long as before.
+  /// Assigns all partitions to `owners` in the configuration, without installing it.
   void set_owners(const std::vector<NodeId>& owners) {
     std::vector<NodeId> flat;
     for (uint32_t p = 0; p < kPartitions; ++p) {
@@ -170,12 +170,12 @@ class World {
       one.shard().set_alive(id, true, now);
     }
   }
-  /// As the document is now.
+  /// Installs the current cluster configuration on one node.
   void install_document(Peer& one) {
     one.partitions = document.partitions();
     one.shard().set_cluster(std::make_shared<ClusterDocument>(document), fresh_copies, now);
   }
-  /// The process ends and starts again on what its engine holds, which is taken for all it had.
+  /// Restarts the node from its engine's contents, assuming that no data was lost.
   void restart(NodeId id);
 
   Peer& peer(NodeId id) { return *peers[id - 1]; }
@@ -204,7 +204,7 @@ class World {
       deliver_next();
     }
   }
-  /// Delivers and ticks for so long.
+  /// Delivers messages and ticks for `ms` milliseconds.
   void pass_ms(uint64_t ms) {
     for (const uint64_t end_us = now.mono_us + ms * 1000; now.mono_us < end_us;) {
       deliver_all();
@@ -212,7 +212,7 @@ class World {
     }
     deliver_all();
   }
-  /// Until nothing is under way.
+  /// Runs until no events are pending.
   void settle() {
     for (int quiet = 0; quiet < 3;) {
       quiet = events.empty() ? quiet + 1 : 0;
@@ -248,7 +248,7 @@ class World {
   std::mt19937_64 random;
   std::vector<std::unique_ptr<Peer>> peers;
   std::vector<std::unique_ptr<Peer>> ended_peers;  // of restarted nodes
-  uint64_t lives = 0;  // of nodes: the ids of calls begin elsewhere in each
+  uint64_t lives = 0;  // Counts node starts, so that each uses different request ids.
   std::deque<std::function<void()>> events;
   std::map<uint64_t, std::string> names;
   Now now{1'000'000, 1'700'000'000'000};
@@ -259,12 +259,13 @@ class World {
   uint64_t loads_under_way = 0;
   uint64_t loads_under_way_max = 0;
   bool loses_answers = false;
-  std::function<bool(NodeId from, NodeId to, const Message&)> drops;  // what is sent
-  std::function<bool(NodeId from, NodeId to)> is_cut;  // asked when a message would arrive
-  /// Takes each message on its way; calling `arrival` hands it to its receiver.
+  /// Returns whether to drop a message as it is sent.
+  std::function<bool(NodeId from, NodeId to, const Message&)> drops;
+  std::function<bool(NodeId from, NodeId to)> is_cut;  // checked when a message would arrive
+  /// Schedules the delivery of each message. Calling `arrival` delivers it.
   std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
       [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
-  bool pulls_documents = false;                // who wants a newer document gets it
+  bool pulls_documents = false;  // Whether requests for a newer configuration are served.
   CopyState fresh_copies = CopyState::kWhole;  // see Shard::set_cluster()
   std::function<std::unique_ptr<Procedure>(const Operation&)> make_procedure;
   ClusterDocument document;

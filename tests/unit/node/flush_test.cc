@@ -11,7 +11,7 @@ namespace {
 
 using namespace node_test;
 
-TEST(Flush, HidesWhatIsOlderAndStampsAbove) {
+TEST(Flush, HidesOldWritesAndAdvancesTheClock) {
   Node node({1});
   node.submit(Node::set("old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
@@ -39,7 +39,7 @@ TEST(Flush, AReplicaRefusesOlderWritesAndReportsIt) {
 }
 
 // The coordinator has not heard of the flush yet; the replicas have.
-TEST(Flush, ASetThatWasRefusedIsStampedAboveIt) {
+TEST(Flush, RejectedSetRetriesWithANewerTimestamp) {
   MinorityNode node;
   const ClientToken token = node.submit(Node::set("v"));
   const Dot flush{stamp_ms_from(node.now, 300), UINT64_MAX};
@@ -90,7 +90,7 @@ TEST(Flush, TheSweepErasesTheDeadAndKeepsNewerWrites) {
   EXPECT_EQ(text(node.ports.held("k").siblings[0].value), "new");
 }
 
-/// A partition's records as an engine keeps them, and sweeps over it by pages of two.
+/// A node whose flush sweep reads a partition in pages of two records.
 class SweptNode {
  public:
   Node node{{1}};
@@ -101,14 +101,14 @@ class SweptNode {
     node.submit(set);
     names_.insert(name);
   }
-  /// As `name` stands at another node that stamps above the flush.
+  /// Replicates `name` from a peer. The key survives a flush that is older than `stamp`.
   void survive(const std::string& name, Stamp stamp) {
     const std::string record = node.ports.records.add(register_state({stamp, 9}, "survivor"));
     node.shard().receive(2, Replicate{5, kEpoch, {}, key(name), record, Durability::kLogged, true},
                          node.now);
     names_.insert(name);
   }
-  /// Sweeps to the end; `between` runs after a page was read and before it is taken.
+  /// Completes the sweep, calling `between` after each page is read and before it is processed.
   void sweep(const std::function<void(int)>& between) {
     int page = 0;
     for (int turns = 0; turns < 1000 && node.shard().needs_tick(); ++turns) {
@@ -176,11 +176,11 @@ TEST(Flush, TheSweepCountsEachSurvivorOnceBesideWrites) {
   EXPECT_EQ(swept.live(), 2U) << "what is written is counted at once";
   swept.sweep([&](int page) {
     if (page == 1) {
-      swept.write("100");  // of the page under way, dead in it
-      swept.write("105");  // new in its range
+      swept.write("100");  // The current page has a flushed version of this key.
+      swept.write("105");  // This key is new in the page's range.
     } else if (page == 2) {
-      swept.write("100");  // swept, so counted: no second time
-      swept.write("130");  // a survivor of the page under way
+      swept.write("100");  // This key must not be counted twice.
+      swept.write("130");  // This key is in the current page and survived the flush.
     }
   });
   EXPECT_EQ(swept.live(), 6U) << "100 105 120 130 150 160";
@@ -198,7 +198,7 @@ TEST(Flush, TheSweepErasesWhatIsPendingInTheEngine) {
   EXPECT_TRUE(swept.node.ports.held("100").never_written());
 }
 
-TEST(Flush, ARestartedNodeSweepsOn) {
+TEST(Flush, SweepResumesAfterARestart) {
   SweptNode swept;
   swept.write("100");
   swept.write("110");
@@ -217,7 +217,7 @@ TEST(Flush, ARestartedNodeSweepsOn) {
   EXPECT_EQ(restarted.live(), 1U);
 }
 
-TEST(Flush, WhatIsFoundAtStartIsDeadToo) {
+TEST(Flush, AppliesToRecordsFoundAtStartup) {
   Node node({1});
   const State old = register_state({stamp_ms_from(node.now, -5), 9}, "old");
   node.install(CopyState::kWhole, stamp_ms_from(node.now, 0));

@@ -19,7 +19,7 @@ class HandoffTest : public ::testing::Test {
     return key;
   }
   State state(std::string_view value, int64_t age_ms = 0) {
-    ++dots_;  // and as many actors
+    ++dots_;  // Each state also gets its own actor.
     return put_state(Dot{stamp_ms_from(node_.now, -age_ms) + dots_, dots_}, value);
   }
   void keep(std::string_view name, const State& one, NodeId target = 2) {
@@ -69,7 +69,7 @@ TEST_F(HandoffTest, NothingHappensWhileTheTargetIsDown) {
   EXPECT_FALSE(node_.shard().needs_tick());
 }
 
-TEST_F(HandoffTest, AHintGoesOnceItsTargetStoredIt) {
+TEST_F(HandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   EXPECT_TRUE(node_.shard().needs_tick());
@@ -88,7 +88,7 @@ TEST_F(HandoffTest, AHintGoesOnceItsTargetStoredIt) {
   EXPECT_FALSE(node_.shard().needs_tick());
 }
 
-TEST_F(HandoffTest, WhoLeavesHandsItsHintsToTheOtherPrimariesAndTakesNoMore) {
+TEST_F(HandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
   keep("k", state("v"));
   node_.leave();
   EXPECT_FALSE(node_.shard().may_go()) << "it holds a hint";
@@ -115,7 +115,7 @@ TEST_F(HandoffTest, WhoLeavesHandsItsHintsToTheOtherPrimariesAndTakesNoMore) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, WhoIsAboutToBeRestartedHandsItsHintsToTheOtherPrimaries) {
+TEST_F(HandoffTest, RestartingNodeHandsOffHints) {
   keep("k", state("v"));
   node_.pass_ms(20);
   EXPECT_TRUE(node_.ports.range_reads.empty()) << "its target is down";
@@ -131,7 +131,7 @@ TEST_F(HandoffTest, WhoIsAboutToBeRestartedHandsItsHintsToTheOtherPrimaries) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, AHintThatGrewMeanwhileStaysAndGoesNextTime) {
+TEST_F(HandoffTest, HintUpdatedDuringDeliveryIsResent) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -164,7 +164,7 @@ TEST_F(HandoffTest, ARefusalIsRetriedLater) {
   EXPECT_EQ(pending(), 0U);
 }
 
-TEST_F(HandoffTest, ATargetThatGoesDownOrSilentGetsItLater) {
+TEST_F(HandoffTest, ATargetThatGoesDownOrUnresponsiveGetsItLater) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -183,8 +183,8 @@ TEST_F(HandoffTest, ATargetThatGoesDownOrSilentGetsItLater) {
   EXPECT_EQ(pending(), 0U);
 }
 
-// Sent again from its beginning, a large one would take as long again, and so for ever.
-TEST_F(HandoffTest, AHintThatStillMovesIsNotSentAgain) {
+// If a slow transfer restarted on every timeout, a large hint would never be delivered.
+TEST_F(HandoffTest, HintInTransferIsNotResent) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -215,7 +215,7 @@ TEST_F(HandoffTest, PagesFollowEachOtherOverKeysAndPartitions) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, AHintOfOneThatLostThePartitionGoesToAllWhoHoldIt) {
+TEST_F(HandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
   keep("k", state("v"), /*target=*/7);
   node_.pass_ms(50);
   EXPECT_TRUE(node_.ports.range_reads.empty()) << "one of them is down";
@@ -250,7 +250,7 @@ TEST_F(HandoffTest, AnOldHintGoesOnceAQuorumOfTheOthersHoldsIt) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, AnOldHintStaysWhereNoQuorumHoldsIt) {
+TEST_F(HandoffTest, AnOldHintStaysWhenNoQuorumHoldsIt) {
   keep("old", state("v", 90'000));
   node_.shard().set_alive(3, false, node_.now);
   node_.pass_ms(10);
@@ -277,7 +277,7 @@ TEST_F(HandoffTest, AFullStoreRefusesAndDropsNothing) {
   EXPECT_EQ(node_.shard().metrics().hints_refused, 1U);
 }
 
-TEST_F(HandoffTest, WhatARestartFindsCountsAsStored) {
+TEST_F(HandoffTest, CountsHintsFoundAtStartup) {
   EXPECT_TRUE(node_.shard().count_existing(hint("k"), state("v"), node_.now));
   EXPECT_EQ(counts().stored, 1U);
   const auto waiting = node_.shard().hints().pending();

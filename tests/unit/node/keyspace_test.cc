@@ -1,4 +1,4 @@
-// What keyspaces change about requests.
+// Tests how keyspace settings affect requests.
 #include <gtest/gtest.h>
 
 #include "tests/unit/node/node.h"
@@ -26,7 +26,7 @@ Keyspace without_registers() {
   return keyspace;
 }
 
-/// Alone, with two siblings of "k": "a", and "b", which is newer.
+/// A single node whose key "k" has two siblings: "a" and the newer "b".
 class Alone {
  public:
   explicit Alone(const Keyspace& keyspace) : node({1}) {
@@ -54,7 +54,7 @@ class Alone {
 
 using Values = std::vector<std::string>;
 
-TEST(Keyspaces, APlainReadIsTheResolversWord) {
+TEST(Keyspaces, PlainReadReturnsTheResolvedValue) {
   Alone alone(resolved_by("join"));
   const Outcome outcome = alone.read();
   ASSERT_EQ(outcome.state.siblings.size(), 1U);
@@ -63,7 +63,7 @@ TEST(Keyspaces, APlainReadIsTheResolversWord) {
   EXPECT_EQ(alone.node.shard().metrics().conflicts_hidden, 1U);
 }
 
-TEST(Keyspaces, WhoAsksForTheStateIsShownAll) {
+TEST(Keyspaces, StateReadReturnsAllSiblings) {
   Alone alone(resolved_by("join"));
   EXPECT_EQ(alone.read(op_flag::kWantState).state.siblings.size(), 2U);
   EXPECT_EQ(alone.node.shard().metrics().conflicts_hidden, 0U);
@@ -79,7 +79,7 @@ TEST(Keyspaces, OtherKeysAreLeftAlone) {
   EXPECT_EQ(alone.read().state.siblings.size(), 2U);
 }
 
-TEST(Keyspaces, AReadModifyWriteBuildsOnTheResolversWord) {
+TEST(Keyspaces, ReadModifyWriteUsesTheResolvedValue) {
   Alone alone(resolved_by("join"));
   EXPECT_EQ(alone.run(Node::modify(Modification::kAppend, 0, "!")).integer, 4);
   EXPECT_EQ(alone.held(), Values{"a+b!"});
@@ -93,7 +93,7 @@ TEST(Keyspaces, EqualValuesAreNoConflict) {
   EXPECT_EQ(alone.run(Node::modify(Modification::kAppend, 0, "!")).integer, 5);
 }
 
-TEST(Keyspaces, SiblingsLeftToTheApplicationAreNotComputedOn) {
+TEST(Keyspaces, UnresolvedSiblingsFailReadModifyWrite) {
   for (const std::string resolver : {"siblings", "one that is not loaded here"}) {
     Alone alone(resolved_by(resolver));
     EXPECT_EQ(alone.read().state.siblings.size(), 2U) << "the newest is what a GET shows";
@@ -108,7 +108,7 @@ TEST(Keyspaces, SiblingsLeftToTheApplicationAreNotComputedOn) {
   }
 }
 
-TEST(Keyspaces, AValueWithoutAnExpiryGetsTheKeyspaces) {
+TEST(Keyspaces, AppliesTheDefaultTtl) {
   Keyspace keyspace = keyspace_of_k();
   keyspace.ttl_ms = 60'000;
   Alone alone(keyspace);
@@ -129,7 +129,7 @@ TEST(Keyspaces, AValueWithoutAnExpiryGetsTheKeyspaces) {
   EXPECT_EQ(held_expiry(), expires_ms + 5);
 }
 
-TEST(Keyspaces, OwnNumbersRuleTheQuorum) {
+TEST(Keyspaces, OverrideTheDefaultQuorums) {
   Keyspace keyspace = keyspace_of_k();
   keyspace.read = 1;
   keyspace.write = 3;
@@ -165,7 +165,7 @@ TEST(Keyspaces, ASetWithoutRegistersReplacesWhatAReadShows) {
   EXPECT_EQ(merge(meanwhile, written).siblings.size(), 2U) << "what it did not is kept";
 }
 
-// What comes to the copy between its read and its write was not read.
+// A version that arrives between the SET's read and its write must survive as a sibling.
 TEST(Keyspaces, ASetWithoutRegistersKeepsWhatCameAfterItsRead) {
   Node node;
   node.set_keyspaces({without_registers()});
@@ -200,9 +200,8 @@ TEST(Keyspaces, DelWithoutRegistersRemovesWhatItRead) {
   EXPECT_TRUE(held.floor.is_zero());
 }
 
-// A keyspace with W=1 acknowledges on one copy, so a copy that lost something has to ask all
-// others.
-TEST(Keyspaces, ACopyIsFilledForTheLowestW) {
+// With W=1 a write may exist on only one replica, so bootstrap must read from all the others.
+TEST(Keyspaces, AReplicaIsBootstrappedForTheLowestW) {
   ShardConfig config = Node::default_config();
   config.quorum.write = 3;
   Keyspace keyspace = keyspace_of_k();

@@ -7,7 +7,7 @@
 #include "replication/types/elements.h"
 #include "tests/unit/node/node.h"
 
-// Of a collection of many elements what changes is sent and stored, and no more.
+// Tests how large collections are loaded, cached and written during a network partition.
 
 namespace kindred {
 namespace {
@@ -55,7 +55,7 @@ class LargeCollection : public ::testing::Test {
   ClientToken token_ = 0;
 };
 
-TEST_F(LargeCollection, WhatIsOnlyReadIsLoadedOnce) {
+TEST_F(LargeCollection, LocalReadsLoadItOnce) {
   for (int i = 0; i < 2; ++i) {
     token_ = node_.submit(count_members());
     node_.answer(node_.ports.take<Fetch>().at(0), state_);
@@ -64,7 +64,7 @@ TEST_F(LargeCollection, WhatIsOnlyReadIsLoadedOnce) {
   }
 }
 
-TEST_F(LargeCollection, WhatOthersOnlyReadIsLoadedOnce) {
+TEST_F(LargeCollection, PeerReadsLoadItOnce) {
   Fetch fetch;
   fetch.id = 6;
   fetch.epoch = node_.epoch();
@@ -76,7 +76,7 @@ TEST_F(LargeCollection, WhatOthersOnlyReadIsLoadedOnce) {
   }
 }
 
-TEST_F(LargeCollection, AReadDoesNotShowWhatWasSentBehindIt) {
+TEST_F(LargeCollection, ReadDoesNotSeeALaterPipelinedWrite) {
   token_ = node_.submit(count_members(), 1);
   node_.submit(Node::set("text"), 1);
   while (!node_.replied(token_)) {
@@ -86,7 +86,7 @@ TEST_F(LargeCollection, AReadDoesNotShowWhatWasSentBehindIt) {
   EXPECT_EQ(node_.outcome(token_).integer, int64_t{kElements});
 }
 
-TEST_F(LargeCollection, AnIdleCopyAsksForTheTickThatBoundsItsMemory) {
+TEST_F(LargeCollection, AnIdleReplicaAsksForTheTickThatBoundsItsMemory) {
   node_.pass_ms(100);
   ASSERT_FALSE(node_.shard().needs_tick());
   node_.shard().receive(2, Fetch{6, kEpoch, Node::key("k")}, node_.now);
@@ -125,7 +125,7 @@ class LargeCollectionInACut : public ::testing::Test {
     return config;
   }
 
-  /// The fallback is read once, and answers the write so.
+  /// Answers one read from the fallback node, then acknowledges the write with `status`.
   void serve_turn(AckStatus status) {
     const std::vector<Sent> asked = node_.ports.take<Fetch>();
     ASSERT_EQ(asked.size(), 1U);
@@ -141,7 +141,7 @@ class LargeCollectionInACut : public ::testing::Test {
   std::vector<ClientToken> tokens_;
 };
 
-TEST_F(LargeCollectionInACut, WritesThatWaitedLeaveAsOne) {
+TEST_F(LargeCollectionInACut, QueuedWritesAreBatched) {
   serve_turn(AckStatus::kStored);
   serve_turn(AckStatus::kStored);
   for (const ClientToken token : tokens_) {
@@ -151,7 +151,7 @@ TEST_F(LargeCollectionInACut, WritesThatWaitedLeaveAsOne) {
   EXPECT_EQ(node_.ports.held("k").siblings.size(), kElements + 3);
 }
 
-TEST_F(LargeCollectionInACut, TheyHaveOneFate) {
+TEST_F(LargeCollectionInACut, BatchedWritesFailTogether) {
   serve_turn(AckStatus::kStored);
   serve_turn(AckStatus::kFailed);
   node_.pass_ms(2000);

@@ -34,7 +34,7 @@ class LargeString : public ::testing::Test {
   Node node_;
 };
 
-TEST_F(LargeString, RequestsWaitForAsLongAsTheirKeyMovesAtAnyNode) {
+TEST_F(LargeString, RequestsWaitWhileTheKeyIsInTransfer) {
   const ClientToken read = node_.submit(Node::read());
   for (int tenth = 0; tenth < 50; ++tenth) {
     node_.ports.moved[Node::key("k").hash] = node_.now.mono_us;
@@ -45,7 +45,7 @@ TEST_F(LargeString, RequestsWaitForAsLongAsTheirKeyMovesAtAnyNode) {
   EXPECT_EQ(node_.outcome(read).code, OutcomeCode::kNoQuorumRead);
 }
 
-TEST_F(LargeString, ARequestThatWasLostEndsThoughOthersKeepItsKeyMoving) {
+TEST_F(LargeString, LostRequestTimesOutDespiteOtherTransfers) {
   const ClientToken read = node_.submit(Node::read());
   const ClientToken changed = append();
   node_.shard().submit_scan(99, ScanRequest{}, node_.now);
@@ -59,7 +59,7 @@ TEST_F(LargeString, ARequestThatWasLostEndsThoughOthersKeepItsKeyMoving) {
   EXPECT_TRUE(node_.ports.scanned(99));
 }
 
-TEST_F(LargeString, ACopyWithoutRoomForOneKeepsItsActor) {
+TEST_F(LargeString, ReplicaOutOfSpaceKeepsItsActor) {
   node_.ports.room_bytes = 0;
   const ActorId actor = node_.actor();
   const std::string record = node_.ports.records.add(
@@ -99,7 +99,7 @@ TEST_F(LargeString, AJobThatOutlivesItsLeaderChangesNothing) {
   }
 }
 
-TEST_F(LargeString, AScanWaitsForAsLongAsAnyKeyMoves) {
+TEST_F(LargeString, ScanWaitsWhileAnyKeyIsInTransfer) {
   constexpr ClientToken kToken = 99;
   node_.shard().submit_scan(kToken, ScanRequest{}, node_.now);
   for (int tenth = 0; tenth < 30; ++tenth) {
@@ -111,7 +111,7 @@ TEST_F(LargeString, AScanWaitsForAsLongAsAnyKeyMoves) {
   EXPECT_FALSE(node_.ports.page(kToken).ok);
 }
 
-TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhereTheDiskHasNoRoomForIt) {
+TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhenTheDiskHasNoRoomForIt) {
   node_.ports.room_bytes = kBytes / 2;
   const std::string value(kBytes, 'v');
   EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoRoomForRecord);

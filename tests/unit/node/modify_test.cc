@@ -25,7 +25,7 @@ State number(const Node& node, std::string_view value) {
   return register_state({stamp_ms_from(node.now, -5), 9}, value);
 }
 
-TEST(Modify, ASingleNodeComputesWithinTheTurn) {
+TEST(Modify, SingleNodeRepliesInTheSameIteration) {
   Node node({1});
   EXPECT_EQ(node.outcome(node.submit(increment(5))).integer, 5);
   EXPECT_EQ(node.outcome(node.submit(increment(-2))).integer, 3);
@@ -82,7 +82,7 @@ TEST(Modify, ExpiryKeepsEverySibling) {
   }
 }
 
-TEST(Modify, ExpiryStopsWhereNoStampsAreLeft) {
+TEST(Modify, ExpiryStopsWhenNoTimestampsAreLeft) {
   Node node({1});
   constexpr Stamp kLast = UINT64_MAX;
   node.ports.hold("k", merge(put_state({kLast - 3, 8}, "a"), put_state({kLast - 2, 9}, "b")));
@@ -99,8 +99,8 @@ TEST(Modify, RefusalsChangeNothing) {
   EXPECT_EQ(node.ports.held("k"), number(node, "no number"));
 }
 
-// Clocks are off by 10 ms at most, so two differ by 20: until then somebody may hold the lock.
-TEST(Modify, ALockIsFreeOnceItIsSoByEveryClock) {
+// Each clock may be off by 10 ms, so a client may still hold the lock 20 ms after it expires.
+TEST(Modify, LockIsFreeOnceExpiredOnEveryClock) {
   Node node({1});
   Operation take = set_if_absent("mine");
   take.expire_at_ms = node.now.cluster_ms + 100;
@@ -125,8 +125,8 @@ TEST(Modify, ALockWaitsForClocksThatWereFoundToBeOff) {
   EXPECT_TRUE(node.outcome(node.submit(other)).applied);
 }
 
-// What the copies that were not looked at hold of the life that is over must not come back.
-TEST(Modify, ACounterThatBeginsAnewHidesAPersistOfUnknownOutcome) {
+// A version of the expired counter on a replica that was not read must not reappear.
+TEST(Modify, RecreatedCounterSupersedesAnUnacknowledgedPersist) {
   Node node({1});
   State held = number(node, "41");
   held.siblings[0].expire_at_ms = node.now.cluster_ms + 10;

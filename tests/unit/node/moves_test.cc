@@ -59,7 +59,7 @@ TEST(Moves, AWriteThatTheNewOwnersRefuseFails) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(Moves, AWriteIsRefusedAtOnceWhereTooFewNewOwnersAreUp) {
+TEST(Moves, AWriteIsRefusedAtOnceWhenTooFewNewOwnersAreUp) {
   Node node;
   node.move(move_to({1, 4}), kMoved);
   node.shard().set_alive(4, false, node.now);
@@ -79,7 +79,7 @@ TEST(Moves, ReadsGoToTheOldOwnersThenToTheNewOnes) {
   EXPECT_EQ(targets(node.ports.take<Fetch>()), (std::vector<NodeId>{4}));
 }
 
-TEST(Moves, AWriteUnderWayBeginsItsRoundAgainUnderTheNewStep) {
+TEST(Moves, WriteInFlightRestartsInTheNewEpoch) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> before = node.ports.take<Replicate>();
@@ -113,7 +113,7 @@ TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
 }
 
-TEST(Moves, AReadUnderWayIsPassedOnByWhoLostThePartition) {
+TEST(Moves, FormerOwnerForwardsAReadInFlight) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
@@ -127,7 +127,7 @@ TEST(Moves, AReadUnderWayIsPassedOnByWhoLostThePartition) {
   EXPECT_FALSE(node.replied(token));
 }
 
-TEST(Moves, WhatWaitsForTheEngineIsPassedOnToo) {
+TEST(Moves, FormerOwnerForwardsRequestsAwaitingStorage) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
   node.submit(Node::set("v"));
@@ -141,7 +141,7 @@ TEST(Moves, WhatWaitsForTheEngineIsPassedOnToo) {
   EXPECT_TRUE(node.ports.stores.empty());
 }
 
-TEST(Moves, APassedOnRequestIsRefusedByWhoLostThePartition) {
+TEST(Moves, FormerOwnerRejectsAForwardedRequest) {
   Node node;
   Operation operation = Node::read();
   node.shard().receive(4, PassOn{99, kEpoch, &operation}, node.now);
@@ -152,7 +152,7 @@ TEST(Moves, APassedOnRequestIsRefusedByWhoLostThePartition) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
 }
 
-TEST(Moves, AReplicaRefusesOtherStepsThanItsOwn) {
+TEST(Moves, ReplicaRejectsOtherEpochs) {
   Node node;
   node.move(move_to({1, 2, 4}), kMoved);
   const std::string record = node.ports.records.add(put_state({5, 9}, "v"));
@@ -185,7 +185,7 @@ TEST(Moves, AReplicaRefusesOtherStepsThanItsOwn) {
   EXPECT_TRUE(node.ports.range_reads.empty());
 }
 
-TEST(Moves, AReplicaLooksAtTheStepAgainWhenTheEngineAnswers) {
+TEST(Moves, ReplicaRechecksTheEpochAfterALoad) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
   const std::string record = node.ports.records.add(put_state({5, 9}, "v"));
@@ -202,7 +202,7 @@ TEST(Moves, AReplicaLooksAtTheStepAgainWhenTheEngineAnswers) {
   EXPECT_TRUE(node.ports.stores.empty());
 }
 
-TEST(Moves, AWriterAsksAgainWhoWentByAnotherStep) {
+TEST(Moves, WriteRetriesOnEpochMismatch) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
@@ -220,7 +220,7 @@ TEST(Moves, AWriterAsksAgainWhoWentByAnotherStep) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
 }
 
-TEST(Moves, AWriterReadsItsCopyAgainBeforeItAsksWhoWentByAnotherStep) {
+TEST(Moves, WriteReloadsLocalStateBeforeRetrying) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
@@ -237,7 +237,7 @@ TEST(Moves, AWriterReadsItsCopyAgainBeforeItAsksWhoWentByAnotherStep) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
 }
 
-TEST(Moves, AWriterThatCanNotReadItsCopyForThemIsNeitherFailedNorAnsweredTwice) {
+TEST(Moves, FailedReloadNeitherFailsAWriteNorRepliesTwice) {
   for (const bool is_answered : {false, true}) {
     SCOPED_TRACE(is_answered);
     Node node;
@@ -261,7 +261,7 @@ TEST(Moves, AWriterThatCanNotReadItsCopyForThemIsNeitherFailedNorAnsweredTwice) 
   }
 }
 
-TEST(Moves, AWriterAsksAgainUntilItsTimeIsOver) {
+TEST(Moves, WriteRetriesUntilItsTimeout) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   size_t asked = 0;
@@ -276,7 +276,7 @@ TEST(Moves, AWriterAsksAgainUntilItsTimeIsOver) {
   EXPECT_GT(asked, 100U);
 }
 
-TEST(Moves, AReaderAsksAnotherAndThenAgainWhoWentByAnotherStep) {
+TEST(Moves, ReadTriesAnotherReplicaThenRetriesOnEpochMismatch) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   std::vector<Sent> fetches = node.ports.take<Fetch>();
@@ -295,7 +295,7 @@ TEST(Moves, AReaderAsksAnotherAndThenAgainWhoWentByAnotherStep) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
 }
 
-TEST(Moves, AReaderGivesUpWhoWentDownMeanwhile) {
+TEST(Moves, ReadDoesNotRetryDownReplicas) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   node.answer(node.ports.take<Fetch>()[0], State{}, FetchStatus::kBehind);
@@ -311,7 +311,7 @@ void refuse(Node& node, const Sent& passed, PassOnStatus status) {
   node.shard().receive(passed.to, reply, node.now);
 }
 
-TEST(Moves, APasserTriesAnotherNodeThanOneThatIsBehind) {
+TEST(Moves, ForwarderSkipsANodeWithAnOldEpoch) {
   Node node({2, 3, 4});
   node.submit(Node::set("v"));
   std::vector<Sent> passed = node.ports.take<PassOn>();
@@ -328,7 +328,7 @@ TEST(Moves, APasserTriesAnotherNodeThanOneThatIsBehind) {
   EXPECT_EQ(passed[0].to, 2U);
 }
 
-TEST(Moves, APasserThatIsBehindWaitsForTheDocument) {
+TEST(Moves, StaleForwarderWaitsForTheConfig) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
   refuse(node, node.ports.take<PassOn>()[0], PassOnStatus::kStale);
@@ -342,7 +342,7 @@ TEST(Moves, APasserThatIsBehindWaitsForTheDocument) {
   EXPECT_FALSE(node.replied(token));
 }
 
-TEST(Moves, AScanIsAskedForAgainUnderTheNewStep) {
+TEST(Moves, ScanRestartsInTheNewEpoch) {
   Node node;
   ScanRequest request;
   request.cursor = uint64_t{slot_range(kPartition, kPartitions).first} << ScanRequest::kHashBits;

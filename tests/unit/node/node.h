@@ -14,8 +14,8 @@ namespace kindred::node_test {
 
 inline constexpr NodeId kSelf = 1;
 inline constexpr uint32_t kPartitions = 16;
-inline constexpr Epoch kEpoch = 1;         // of every partition until a test moves one
-inline constexpr uint16_t kPartition = 3;  // of all keys here, unless a test says otherwise
+inline constexpr Epoch kEpoch = 1;  // The initial epoch of every partition.
+inline constexpr uint16_t kPartition = 3;  // The default partition of test keys.
 
 /// One shard of node 1 with ports that record. Every partition has the same preference list,
 /// until a test moves kPartition.
@@ -38,7 +38,7 @@ class Node {
     return config;
   }
 
-  /// kPartition is between two lists from `epoch` on.
+  /// Starts moving kPartition to new owners at `epoch`.
   void move(const Move& move, Epoch epoch) {
     moves_ = {move};
     owners_epoch_ = epoch;
@@ -49,7 +49,7 @@ class Node {
     move(move_then, epoch);
   }
   Epoch epoch() const { return owners_epoch_; }
-  /// kPartition has other owners from `epoch` on, and nothing moves.
+  /// Assigns kPartition to `owners` at `epoch`, with no move in progress.
   void reown(const std::vector<NodeId>& owners, Epoch epoch) {
     owners_ = owners;
     moves_.clear();
@@ -57,7 +57,7 @@ class Node {
     install(CopyState::kFilling);
   }
 
-  /// This node is to leave.
+  /// Marks this node as leaving the cluster.
   void leave() {
     is_leaving_ = true;
     install(CopyState::kFilling);
@@ -68,7 +68,7 @@ class Node {
     install(CopyState::kWhole);
   }
 
-  /// The pattern's keys have partitions of their own, with the owners of the others.
+  /// Gives the keys that match `pattern` their own partitions, with the default owners.
   void add_layer(std::string pattern) {
     layers_.push_back({std::move(pattern), 3});
     install(CopyState::kWhole);
@@ -107,7 +107,7 @@ class Node {
       tell_rounds();
     }
   }
-  /// Nothing was ever reaped: what this node asks when copies begin.
+  /// Answers the queries that new replicas send about reap rounds: nothing has been reaped.
   void tell_rounds() {
     for (const Sent& asked : ports.take<RoundCall>()) {
       RoundReply reply;
@@ -146,7 +146,7 @@ class Node {
     return made;
   }
 
-  /// Returns the token under which it will be answered.
+  /// Submits an operation and returns the token that identifies its reply.
   ClientToken submit(const Operation& asked, ConnectionId connection = kNoConnection) {
     shard_.submit(++tokens_, asked, now, connection);
     run_leaders();
@@ -199,11 +199,11 @@ class Node {
 
   RecordingPorts ports;
   Now now{1'000'000, 1'700'000'000'000};
-  bool tells_rounds = true;  // at once, for all owners
+  bool tells_rounds = true;  // Whether install() answers reap round queries automatically.
 
  private:
-  std::vector<NodeId> owners_;  // of kPartition
-  std::vector<NodeId> others_;  // of all others
+  std::vector<NodeId> owners_;  // The owners of kPartition.
+  std::vector<NodeId> others_;  // The owners of all other partitions.
   std::vector<Move> moves_;
   Keyspaces keyspaces_;
   std::vector<Layer> layers_;
@@ -221,7 +221,7 @@ class MinorityNode : public Node {
   MinorityNode() : Node({1, 2, 3, 4, 5, 6}) { shard().set_alive(4, false, now); }
 };
 
-/// A state as `actor` would make it with one SET, far enough from the clock to tell apart.
+/// Returns the state that a single SET with this dot produces.
 inline State register_state(const Dot& dot, std::string_view value) {
   State state;
   NewVersion version;
@@ -244,7 +244,7 @@ inline Stamp stamp_ms_from(const Now& now, int64_t ms) {
   return stamp_at_ms(static_cast<uint64_t>(static_cast<int64_t>(now.cluster_ms) + ms));
 }
 
-/// kPartition on its way to other owners.
+/// Returns a move of kPartition to `owners`.
 inline Move move_to(std::vector<NodeId> owners, MovePhase phase = MovePhase::kReadOld) {
   Move move;
   move.partition = kPartition;
@@ -273,7 +273,7 @@ inline void answer_range(Node& node, const Sent& asked,
   node.shard().receive(asked.to, reply, node.now);
 }
 
-/// Requests for ranges of kPartition that were sent since the last look.
+/// Returns the range requests for kPartition sent since the last call.
 inline std::vector<Sent> range_requests(Node& node) {
   std::vector<Sent> result;
   for (const Sent& one : node.ports.take<FetchRange>()) {
@@ -284,7 +284,7 @@ inline std::vector<Sent> range_requests(Node& node) {
   return result;
 }
 
-/// Of one write a moment ago, by an actor that is nobody here.
+/// Returns the state of one recent SET by an unrelated actor.
 inline State some_state(const Node& node) {
   return register_state({stamp_ms_from(node.now, -5), 9}, "v");
 }

@@ -11,7 +11,7 @@ void answer_pass_on(Node& node, const Sent& passed, PassOnStatus status, const O
   node.shard().receive(passed.to, PassOnReply{passed.as<PassOn>()->id, status, outcome}, node.now);
 }
 
-TEST(PassOn, ANodeWithoutACopyAsksAnOwner) {
+TEST(PassOn, ANodeWithoutAReplicaAsksAnOwner) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> passed = node.ports.take<PassOn>();
@@ -27,7 +27,7 @@ TEST(PassOn, ANodeWithoutACopyAsksAnOwner) {
   EXPECT_EQ(node.outcome(token).integer, 7);
 }
 
-TEST(PassOn, ARefusalMovesItToTheNext) {
+TEST(PassOn, TriesTheNextReplicaAfterARefusal) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
   for (NodeId expected : {NodeId{2}, NodeId{3}, NodeId{4}}) {
@@ -40,8 +40,8 @@ TEST(PassOn, ARefusalMovesItToTheNext) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoReplicas);
 }
 
-// Its client may write next, and that has to be the later write.
-TEST(PassOn, AWriteIsStampedAboveTheOneThatAnotherNodeToldOf) {
+// The client's next write must be ordered after its forwarded write.
+TEST(PassOn, LocalWriteIsNewerThanAnEarlierForwardedWrite) {
   Node node;
   node.shard().set_storage(StorageTrouble::kReadOnly);
   node.submit(Node::set("forwarded"));
@@ -79,8 +79,8 @@ TEST(PassOn, ANodeThatYieldsCoordinatesOnlyWhatNobodyElseCan) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
 }
 
-// An owner that has just joined may not have met those that the passer sees.
-TEST(PassOn, IsGivenBackByAnOwnerThatSeesTooFew) {
+// A replica that has just joined may not yet see the peers that the forwarding node sees.
+TEST(PassOn, IsRefusedByAReplicaWithoutAQuorum) {
   Node node;
   node.shard().set_alive(2, false, node.now);
   node.shard().set_alive(3, false, node.now);
@@ -112,7 +112,7 @@ TEST(PassOn, RefusedSetIsNotRetriedAfterItsSuccessorRan) {
   EXPECT_NE(node.outcome(first).code, OutcomeCode::kOk);
 }
 
-TEST(PassOn, IsNeverPassedOnAgain) {
+TEST(PassOn, IsNeverForwardedAgain) {
   Node node({2, 3, 4});
   const Operation operation = Node::set("v");
   node.shard().receive(4, PassOn{99, kEpoch, &operation}, node.now);
@@ -124,7 +124,7 @@ TEST(PassOn, IsNeverPassedOnAgain) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
 }
 
-TEST(PassOn, AnOwnerRunsItAndAnswersThePasser) {
+TEST(PassOn, AnOwnerRunsItAndAnswersTheForwarder) {
   Node node;
   const Operation operation = Node::set("v");
   node.shard().receive(4, PassOn{99, kEpoch, &operation}, node.now);
@@ -135,7 +135,7 @@ TEST(PassOn, AnOwnerRunsItAndAnswersThePasser) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->outcome->code, OutcomeCode::kOk);
 }
 
-TEST(PassOn, AWriteWhoseCoordinatorGoesDownIsUnknownAReadMoves) {
+TEST(PassOn, CoordinatorFailureFailsWritesAndRetriesReads) {
   Node node({2, 3, 4});
   const ClientToken write = node.submit(Node::operation(OpKind::kPut, "v"));
   const ClientToken read = node.submit(Node::read());
@@ -148,14 +148,14 @@ TEST(PassOn, AWriteWhoseCoordinatorGoesDownIsUnknownAReadMoves) {
   EXPECT_EQ(moved[0].to, 3U);
 }
 
-/// Two owners pass for this node's candidates; the first one hangs.
+/// This node holds no replica and forwards its requests. The first replica, node 2, hangs.
 class SilentPeer : public ::testing::Test {
  protected:
   static constexpr uint64_t kPatienceMs = SilentPeers::kPatienceUs / 1000;
 
   SilentPeer() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
 
-  /// Whom the request went to.
+  /// Submits the operation and returns the message that forwards it.
   Sent pass(const Operation& operation) {
     token_ = node_.submit(operation);
     return node_.ports.take<PassOn>().at(0);
@@ -174,7 +174,7 @@ TEST_F(SilentPeer, IsAskedLastOnceARequestWaitsForItTooLong) {
   EXPECT_EQ(pass(Node::read()).to, 3U);
   node_.shard().set_alive(3, false, node_.now);
   node_.shard().set_alive(4, false, node_.now);
-  node_.ports.take<PassOn>();  // the read moves
+  node_.ports.take<PassOn>();  // Discard the retry of the read.
   EXPECT_EQ(pass(Node::set("y")).to, 2U) << "nobody else is left";
 }
 
@@ -193,7 +193,7 @@ TEST_F(SilentPeer, IsAskedAgainAfterAWhile) {
   EXPECT_EQ(pass(Node::set("x")).to, 2U);
 }
 
-TEST_F(SilentPeer, KeepsAWriteAndLosesAReadToTheNext) {
+TEST_F(SilentPeer, OnlyReadsAreRetriedElsewhere) {
   const ClientToken write = token_;
   EXPECT_EQ(pass(Node::read()).to, 2U);
   node_.pass_ms(kPatienceMs + 2 * Shard::kTickMs);
@@ -211,7 +211,7 @@ TEST_F(SilentPeer, KeepsAWriteAndLosesAReadToTheNext) {
   EXPECT_TRUE(node_.replied(write));
 }
 
-TEST_F(SilentPeer, AnswersAReadThatHasMovedOn) {
+TEST_F(SilentPeer, LateReplyCompletesARetriedRead) {
   const Sent read = pass(Node::read());
   node_.pass_ms(kPatienceMs + 2 * Shard::kTickMs);
   const std::vector<Sent> moved = node_.ports.take<PassOn>();
@@ -231,7 +231,7 @@ TEST_F(SilentPeer, AnswersAReadThatHasMovedOn) {
   EXPECT_TRUE(node_.ports.take<PassOn>().empty());
 }
 
-TEST(PassOn, ARefusalThatTookItsTimeSaysNothingAboutTheNext) {
+TEST(PassOn, SlowRefusalDoesNotPenalizeTheNextReplica) {
   Node node({2, 3, 4});
   node.submit(Node::set("v"));
   node.pass_ms(SilentPeers::kPatienceUs / 1000 - 2 * Shard::kTickMs);
@@ -248,7 +248,7 @@ TEST(PassOn, ARefusalThatTookItsTimeSaysNothingAboutTheNext) {
   }
 }
 
-TEST(PassOn, AnAnswerOfSomebodyElseIsIgnored) {
+TEST(PassOn, IgnoresAReplyFromTheWrongNode) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> passed = node.ports.take<PassOn>();
@@ -281,8 +281,8 @@ TEST(Overload, IsRefusedPromptly) {
   EXPECT_EQ(node.shard().metrics().overload_refusals, 1U);
 }
 
-// It would reckon lifetimes by its own clock.
-TEST(PassOn, IsRefusedByWhoDoesNotKnowTheTime) {
+// Without the cluster time, the node would compute expiry times from its own clock.
+TEST(PassOn, IsRefusedUntilTheClockIsSynchronized) {
   ShardConfig sloppy = Node::default_config();
   sloppy.quorum.is_sloppy = true;
   Node node({1, 2, 3}, sloppy);
@@ -298,7 +298,7 @@ TEST(PassOn, IsRefusedByWhoDoesNotKnowTheTime) {
   EXPECT_EQ(node.ports.stores.size(), 1U);
 }
 
-TEST(PassOn, IsToComeAgainWhereNoFallbackMayStandInForWhoDoesNotKnowTheTime) {
+TEST(PassOn, StrictQuorumAsksForARetryUntilTheClockIsSynchronized) {
   Node node;
   node.shard().set_knows_time(false);
   Operation operation = Node::set("v");

@@ -10,7 +10,7 @@ namespace {
 
 using namespace node_test;
 
-TEST(Read, ASingleNodeAnswersWithinTheStep) {
+TEST(Read, SingleNodeRepliesSynchronously) {
   Node node({1});
   const ClientToken missing = node.submit(Node::read());
   EXPECT_TRUE(node.outcome(missing).state.never_written());
@@ -54,9 +54,9 @@ TEST(Read, ADifferenceIsFetchedMergedAndRepairedAfterTheAnswer) {
   EXPECT_EQ(node.shard().metrics().read_repairs, 2U);
 }
 
-// A client sends GET and SET without waiting. The other copy differed, and is asked for all of it
-// when it has the SET already.
-TEST(Read, ShowsNothingThatThisNodeWroteSinceItBegan) {
+// A client pipelines GET and SET. The other replica's digest differs, and it has already applied
+// the SET when the read fetches its full state.
+TEST(Read, ExcludesLaterLocalWrites) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "before"));
   const ClientToken token = node.submit(Node::read());
@@ -68,8 +68,8 @@ TEST(Read, ShowsNothingThatThisNodeWroteSinceItBegan) {
   EXPECT_EQ(text(node.outcome(token).state.siblings[0].value), "before");
 }
 
-// The same, but the other copy also knows of a write that this one missed.
-TEST(Read, ShowsWhatOthersWroteBesideWhatThisNodeWroteSince) {
+// A client pipelines GET and SET, and the other replica has a write that this one missed.
+TEST(Read, IncludesRemoteWritesDespiteLaterLocalWrites) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "before"));
   const ClientToken token = node.submit(Node::read());
@@ -83,7 +83,7 @@ TEST(Read, ShowsWhatOthersWroteBesideWhatThisNodeWroteSince) {
                           [](const Sibling& sibling) { return text(sibling.value) == "theirs"; }));
 }
 
-TEST(Read, RepairsOnlyWhoLacksSomething) {
+TEST(Read, RepairsOnlyStaleReplicas) {
   Node node;
   node.ports.hold("k", State{});
   node.submit(Node::read());
@@ -101,7 +101,7 @@ ClientToken read_beside(Node& node, const State& theirs) {
   return token;
 }
 
-TEST(Read, RepairsWhoMissedADelete) {
+TEST(Read, RepairsAMissedDelete) {
   Node node;
   const State old = some_state(node);
   State deleted = old;
@@ -115,7 +115,7 @@ TEST(Read, RepairsWhoMissedADelete) {
   EXPECT_FALSE(node.state_in(repairs[0]).never_written()) << "the tombstone goes there";
 }
 
-TEST(Read, RepairsExpiriesAlsoWhereTheyArePast) {
+TEST(Read, RepairsPastAndFutureExpiryTimes) {
   for (const int64_t expires_ms : {5000, -5000}) {
     Node node;
     const State old = some_state(node);
@@ -148,7 +148,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
   }
   EXPECT_EQ(node.shard().metrics().read_repairs, repairs.size());
   EXPECT_EQ(node.shard().metrics().read_repairs_left, 50 - repairs.size());
-  node.pass_ms(250);  // it may have been lost
+  node.pass_ms(250);  // The repair may have been lost, so it can now be repeated.
   read_beside(node, State{});
   EXPECT_EQ(node.ports.take<Replicate>().size(), 1U);
 }
@@ -166,13 +166,13 @@ TEST(Read, RepairsOnlyAsMuchAsTheBudgetAllows) {
     node.pass_ms(5);
   }
   EXPECT_EQ(answered, 1000U) << "reads don't wait for it";
-  // Five seconds of 10,000 bytes, at 128 and a record each.
+  // The budget is 10,000 bytes/s for five seconds. A repair costs 128 bytes plus its record.
   EXPECT_GE(repaired, 200U);
   EXPECT_LE(repaired, 430U);
   EXPECT_EQ(node.shard().metrics().read_repairs_left, 1000 - repaired);
 }
 
-TEST(Read, AsksTheNextWhenOneFailsOrFills) {
+TEST(Read, SkipsFailedOrBootstrappingReplicas) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> first = node.ports.take<Fetch>();
@@ -234,7 +234,7 @@ TEST(Read, ADamagedAnswerIsNotBelieved) {
 
 TEST(Read, ASlowOneIsHedgedWithinItsAllowance) {
   Node node;
-  for (int i = 0; i < 40; ++i) {  // earns two
+  for (int i = 0; i < 40; ++i) {  // Forty reads earn two hedged reads.
     node.submit(Node::read());
     node.answer(node.ports.take<Fetch>()[0], State{});
   }
@@ -252,9 +252,9 @@ TEST(Read, ASlowOneIsHedgedWithinItsAllowance) {
               node.replied(slow[3]) || node.replied(slow[4]));
 }
 
-TEST(Read, ASilentReplicaIsReplacedBeyondThatAndAskedLastFromThenOn) {
+TEST(Read, UnresponsiveReplicaIsAlwaysHedgedAndThenTriedLast) {
   Node node;
-  for (int i = 0; i < 400; ++i) {  // its allowance is full
+  for (int i = 0; i < 400; ++i) {  // Build up the maximum hedging allowance.
     node.submit(Node::read());
     node.answer(node.ports.take<Fetch>().at(0), State{});
   }
@@ -313,7 +313,7 @@ TEST(Read, WaitsForAPendingLoad) {
   EXPECT_EQ(node.outcome(token).state, some_state(node));
 }
 
-TEST(Read, LocallyAsksNobody) {
+TEST(Read, LocalReadSendsNoMessages) {
   Node node;
   node.ports.hold("k", some_state(node));
   Operation whole = Node::operation(OpKind::kReadLocal);
@@ -346,7 +346,7 @@ TEST(Explain, ReportsEveryOwner) {
   EXPECT_TRUE(node.ports.take<Replicate>().empty()) << "it only looks";
 }
 
-TEST(Explain, AnswersAtItsDeadlineWithWhoAnswered) {
+TEST(Explain, ReturnsPartialResultsOnTimeout) {
   Node node;
   const ClientToken token = node.submit(Node::operation(OpKind::kExplain));
   node.pass_ms(1010);

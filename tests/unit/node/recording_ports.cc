@@ -6,7 +6,7 @@
 
 namespace kindred::node_test {
 
-/// A hint lies beside the copies, under its target's number and the key.
+/// A hint is stored in the same map as ordinary keys, under the name "target<key".
 std::string RecordingPorts::name_of(const KeyRef& key) {
   return (key.hint_for == 0 ? "" : std::to_string(key.hint_for) + "<") + std::string(key.key);
 }
@@ -14,7 +14,7 @@ std::string RecordingPorts::name_of(const KeyRef& key) {
 std::string Records::add(const State& state) {
   states_.push_back(state);
   states_.back().own();
-  // As long as a large value in it, behind zeros.
+  // Pad with leading zeros so that a large value yields an equally large record.
   const size_t bytes = state.siblings.empty() ? 0 : state.siblings.back().value.size();
   return std::string(bytes >= kLargeValueBytes ? bytes : 0, '0') +
          std::to_string(states_.size() - 1);

@@ -13,8 +13,7 @@
 
 namespace kindred::node_test {
 
-/// States as records: a record is the number of a state kept here. Everything a test makes lives as
-/// long as this.
+/// A fake record codec. A record is the index of a state that this object owns.
 class Records {
  public:
   std::string add(const State& state);
@@ -26,8 +25,8 @@ class Records {
 
 struct Sent {
   NodeId to = 0;
-  Message message;            // its views are kept by the ports
-  size_t replies_before = 0;  // that had been given when it was sent
+  Message message;  // The ports own the data that the message points to.
+  size_t replies_before = 0;  // The number of client replies sent before this message.
 
   template <typename Kind>
   const Kind* as() const {
@@ -52,8 +51,8 @@ struct RangeRead {
   StoreToken token = 0;
 };
 
-/// Keeps what a shard asks for; answers loads and stores as the test says. Takes no step of its
-/// own.
+/// Records a shard's calls and answers loads and stores as the test configures. It never calls back
+/// into the shard.
 class RecordingPorts : public ShardPorts, public LargeRecordPorts {
  public:
   std::string_view encode(const KeyRef& key, const State& state) override;
@@ -80,13 +79,13 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   void reply_repair(RepairToken token, const RepairReport& report) override;
   void document_wanted(NodeId holder) override { documents_wanted.push_back(holder); }
   void copies_changed() override { ++copy_changes; }
-  /// "join" puts a '+' between the values; there is no other.
+  /// Implements only the "join" resolver, which joins the values with '+'.
   bool resolve(std::string_view resolver, const KeyRef& key,
                std::span<const std::string_view> values, std::string* resolved) override;
   std::unique_ptr<Procedure> make_procedure(const Operation&) override { return nullptr; }
   uint64_t random() override { return next_random_++; }
 
-  /// What a load of `key` shows; a hint's is name_of() it.
+  /// Returns the name that held() and hold() use for a key or hint.
   static std::string name_of(const KeyRef& key);
   State held(std::string_view key) const;
   void hold(std::string_view key, const State& state);
@@ -107,11 +106,11 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   const ScanPage& page(ClientToken token) const { return pages_.at(token); }
   bool scanned(ClientToken token) const { return pages_.count(token) == 1; }
 
-  LoadStatus load_status = LoadStatus::kLoaded;  // kPending: load() is recorded
+  LoadStatus load_status = LoadStatus::kLoaded;  // Set to kPending to record loads in `loads`.
   StoreStatus store_status = StoreStatus::kDone;
   bool shows_unstored = false;
   std::set<std::string> damaged;  // keys whose record can't be read until they are quarantined
-  std::map<MessageId, uint64_t> moved;  // when parts of what has this id last moved
+  std::map<MessageId, uint64_t> moved;  // The time at which each transfer last made progress.
   size_t room_bytes = SIZE_MAX;
   std::vector<Aside> asides;
   std::vector<Loading> loads;

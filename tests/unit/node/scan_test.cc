@@ -23,12 +23,12 @@ KeyRef ref_of(const Entry& entry) {
   return key;
 }
 
-/// What a copy with `entries` (in order) gives for one range request.
+/// The reply to one range request from a replica that holds the sorted entries `held`.
 struct Page {
   std::vector<RangeEntry> entries;
   bool done = true;
   std::vector<std::string> records;
-  std::vector<Entry> kept;  // the entries view its names
+  std::vector<Entry> kept;  // Owns the names that `entries` points to.
 
   Page(Node& node, const FetchRange& range, const std::vector<Entry>& held) : kept(held) {
     records.reserve(kept.size());
@@ -107,8 +107,7 @@ TEST(Scan, GivesTiesInOneReply) {
   EXPECT_EQ(scan_all(node, held, 3, &pages).size(), held.size());
 }
 
-/// The partition that a scan reads now, with `held` in all and only those of the slots' own layer
-/// given; returns what it was asked for.
+/// Answers the scan's pending range read from `held` and returns the requested range.
 FetchRange answer_read(Node& node, const std::vector<Entry>& held) {
   EXPECT_EQ(node.ports.range_reads.size(), 1U);
   const RangeRead read = node.ports.range_reads.back();
@@ -155,7 +154,7 @@ TEST(Scan, BeginsWithTheLayerThatHasMostKeys) {
   EXPECT_EQ(node.ports.page(1).keys.size(), 1U);
 }
 
-TEST(Scan, LeavesOutWhatIsNotAlive) {
+TEST(Scan, OmitsDeletedAndExpiredKeys) {
   Node node({1});
   State deleted;
   apply_register(deleted, {1000, 9}, nullptr);
@@ -167,7 +166,7 @@ TEST(Scan, LeavesOutWhatIsNotAlive) {
   EXPECT_EQ(scan_all(node, held, 10, &pages), (std::vector<std::string>{"a", "d"}));
 }
 
-TEST(Scan, MergesEnoughCopiesToMeetEveryWrite) {
+TEST(Scan, MergesEnoughReplicasToMeetEveryWrite) {
   Node node;
   node.shard().submit_scan(1, ScanRequest{start_cursor(), 10, 0}, node.now);
   ASSERT_EQ(node.ports.range_reads.size(), 1U);
@@ -188,7 +187,7 @@ TEST(Scan, MergesEnoughCopiesToMeetEveryWrite) {
   EXPECT_EQ(node.ports.page(1).cursor, end_cursor());
 }
 
-TEST(Scan, StopsBeforeWhatASourceMayNotHaveTold) {
+TEST(Scan, StopsAtTheEndOfAnIncompleteSourcePage) {
   Node node;
   node.shard().submit_scan(1, ScanRequest{start_cursor(), 2, 0}, node.now);
   const Sent asked = node.ports.take<FetchRange>()[0];
@@ -225,8 +224,8 @@ TEST(Scan, AsksAnotherThenFails) {
   EXPECT_TRUE(node.ports.page(2).no_replicas);
 }
 
-// What a copy can't read it can't tell: its answer must not count, neither here nor elsewhere.
-TEST(Scan, DoesNotCountACopyWithADamagedRecord) {
+// A replica with a corrupt record may omit a key, so no scan may count its reply.
+TEST(Scan, DoesNotCountAReplicaWithADamagedRecord) {
   Node node;
   node.shard().submit_scan(1, ScanRequest{start_cursor(), 10, 0}, node.now);
   const Page mine(node, node.ports.take<FetchRange>()[0].as<FetchRange>()[0],
@@ -261,7 +260,7 @@ TEST(Scan, TimesOutByTicksAlone) {
   EXPECT_FALSE(node.shard().needs_tick());
 }
 
-// A key of some megabytes right at the cursor fills a page: the page must grow, or the scan stays.
+// One large value can fill a page. The page must then grow, or the scan would never advance.
 TEST(Scan, PagesGrowInBytesToo) {
   Node node({1});
   const std::vector<Entry> held{{"large", 5, live_state()}, {"next", 6, live_state()}};

@@ -11,7 +11,7 @@ ShardConfig sloppy_config(uint8_t read = 2, uint8_t write = 2) {
   return config;
 }
 
-const std::vector<NodeId> kOwners = {1, 2, 3};   // of which 1 is this node; 4 is the fallback
+const std::vector<NodeId> kOwners = {1, 2, 3};  // Node 1 is this node, and node 4 is the fallback.
 const std::vector<NodeId> kNotHere = {2, 3, 4};  // this node is the fallback
 
 NodeId target_of(const Sent& sent) {
@@ -82,7 +82,7 @@ TEST_F(Sloppy, AHintNeverCountsForPW) {
   EXPECT_EQ(node_.outcome(node_.submit(put)).code, OutcomeCode::kNoReplicas);
 }
 
-TEST_F(Sloppy, WhereNoFallbackIsLeftTheCoordinatorKeepsTheHintWhichAddsNothing) {
+TEST_F(Sloppy, CoordinatorKeepsAnUncountedHintIfNoFallbackIsLeft) {
   node_.shard().set_alive(2, false, node_.now);
   node_.shard().set_alive(3, false, node_.now);
   const ClientToken token = node_.submit(Node::set("v"));
@@ -121,7 +121,7 @@ TEST_F(Sloppy, AnAnsweredWriteStaysUntilThePrimaryThatGoesDownHasAHint) {
   EXPECT_EQ(node_.shard().operations_in_flight(), 0U);
 }
 
-TEST_F(Sloppy, AnAnsweredWriteIsNotAnsweredAgainWhereTheListGetsTooShortForIt) {
+TEST_F(Sloppy, ShrinkingTheReplicaListCausesNoSecondReply) {
   Operation put = Node::operation(OpKind::kPut, "v");
   put.quorum.w = 2;
   const ClientToken token = node_.submit(put);
@@ -167,7 +167,7 @@ TEST_F(Sloppy, AFallbackThatRefusesLeavesTheHintHere) {
   EXPECT_TRUE(node_.outcome(token).strict);
 }
 
-TEST_F(Sloppy, WhoIsSilentTillTheTimeIsOverGetsAHint) {
+TEST_F(Sloppy, ReplicaThatTimesOutGetsAHint) {
   const ClientToken token = node_.submit(Node::set("v"));
   node_.ack(node_.ports.take<Replicate>()[0]);
   EXPECT_TRUE(node_.replied(token));
@@ -178,7 +178,7 @@ TEST_F(Sloppy, WhoIsSilentTillTheTimeIsOverGetsAHint) {
   EXPECT_EQ(node_.shard().operations_in_flight(), 0U);
 }
 
-TEST_F(Sloppy, AWriteThatFailsForTimeIsHintedToo) {
+TEST_F(Sloppy, TimedOutWriteIsHinted) {
   const ClientToken token = node_.submit(Node::set("v"));
   node_.ports.take<Replicate>();
   node_.pass_ms(1100);
@@ -187,7 +187,7 @@ TEST_F(Sloppy, AWriteThatFailsForTimeIsHintedToo) {
   EXPECT_FALSE(node_.ports.held("3<k").never_written());
 }
 
-TEST_F(Sloppy, AReStampHintsAgain) {
+TEST_F(Sloppy, RetryWithANewTimestampResendsHints) {
   node_.shard().set_alive(2, false, node_.now);
   node_.shard().set_alive(3, false, node_.now);
   const ClientToken token = node_.submit(Node::set("v"));
@@ -203,7 +203,7 @@ TEST_F(Sloppy, AReStampHintsAgain) {
 
 // Reads
 
-TEST_F(Sloppy, AFallbackWithAHintCountsForRAndOneWithoutBesideAPrimary) {
+TEST_F(Sloppy, FallbackCountsForRWithAHintOrAlongsideAPrimary) {
   node_.shard().set_alive(2, false, node_.now);
   node_.shard().set_alive(3, false, node_.now);
   const State hinted = register_state(Dot{stamp_ms_from(node_.now, 1), 77}, "h");
@@ -231,7 +231,7 @@ TEST_F(Sloppy, AFallbackWithAHintCountsForRAndOneWithoutBesideAPrimary) {
   EXPECT_EQ(node_.outcome(other).code, OutcomeCode::kOk);
 }
 
-TEST_F(Sloppy, FallbacksAreNotAskedWherePrimariesSuffice) {
+TEST_F(Sloppy, FallbacksAreNotAskedWhenPrimariesSuffice) {
   node_.shard().set_alive(3, false, node_.now);
   const ClientToken token = node_.submit(Node::read());
   const auto fetches = node_.ports.take<Fetch>();
@@ -249,11 +249,11 @@ TEST_F(Sloppy, PRCountsPrimariesAlone) {
   EXPECT_EQ(node_.outcome(node_.submit(read)).code, OutcomeCode::kNoReplicas);
 }
 
-// A fallback
+// This node as a fallback node
 
 class Fallback : public ::testing::Test {
  protected:
-  /// Keeps what another node asks to be kept.
+  /// Delivers a peer's request to store a hint for `target`.
   void keep(NodeId target, const State& state, MessageId id = 9) {
     Replicate hint;
     hint.id = id;
@@ -313,7 +313,7 @@ TEST_F(Fallback, AnswersReadsFromItsHintsOrSaysThatItHasNone) {
   EXPECT_EQ(replies[0].as<FetchReply>()->digest, digest(merge(one, two)));
 }
 
-TEST_F(Fallback, CoordinatesWhereNoPrimaryIsInReach) {
+TEST_F(Fallback, CoordinatesIfNoPrimaryIsReachable) {
   all_down();
   const ClientToken token = node_.submit(Node::set("v"));
   ASSERT_TRUE(node_.replied(token));
@@ -334,8 +334,9 @@ TEST_F(Fallback, WithoutAHintKnowsNothingOfAKey) {
   EXPECT_EQ(node_.outcome(token).seen, 0) << "what it has to say doesn't count";
 }
 
-// Both sides of a cut find fallbacks: each would count on its own. What only takes away may.
-TEST(FallbackOfOneCopy, ComputesNothingButRemoves) {
+// Both sides of a network partition find fallback nodes, so their counters would diverge. Deletes
+// are still allowed.
+TEST(FallbackOfOneCopy, AllowsDeletesButNotReadModifyWrites) {
   Node node({2}, sloppy_config(1, 1));
   for (NodeId peer : {2, 3, 4}) {
     node.shard().set_alive(peer, false, node.now);
@@ -369,7 +370,7 @@ TEST_F(Fallback, WritesWithAnActorThatLivesAsLongAsItsHint) {
   EXPECT_NE(node_.outcome(node_.submit(Node::set("c"))).dot.actor, first);
 }
 
-TEST_F(Fallback, RunsARequestThatIsPassedOnToItAsOne) {
+TEST_F(Fallback, RunsOnlyRequestsForwardedWithTheFallbackFlag) {
   PassOn pass_on;
   pass_on.id = 7;
   pass_on.epoch = kEpoch;
@@ -384,8 +385,8 @@ TEST_F(Fallback, RunsARequestThatIsPassedOnToItAsOne) {
   EXPECT_EQ(node_.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kDone);
 }
 
-/// What it keeps for a primary and that primary's own copy are one once the hint is delivered.
-TEST_F(Fallback, CountsNoHintOfItsOwnThatIsStoredAfterItsTargetAcked) {
+/// A hint and its target's replica become one copy on delivery, so they count once towards W.
+TEST_F(Fallback, DoesNotCountBothAHintAndItsTarget) {
   PassOn pass_on;
   pass_on.id = 7;
   pass_on.epoch = kEpoch;
@@ -408,8 +409,8 @@ TEST_F(Fallback, CountsNoHintOfItsOwnThatIsStoredAfterItsTargetAcked) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kDone);
 }
 
-/// Its own hint, not stored yet, is nothing that PW may still hope for.
-TEST_F(Fallback, FailsAtOnceWherePrimariesCanNoLongerMeetPW) {
+/// The fallback node's own pending hint can never count towards PW.
+TEST_F(Fallback, FailsAtOnceWhenPrimariesCanNoLongerMeetPW) {
   PassOn pass_on;
   pass_on.id = 7;
   pass_on.epoch = kEpoch;
@@ -430,10 +431,10 @@ TEST_F(Fallback, FailsAtOnceWherePrimariesCanNoLongerMeetPW) {
   EXPECT_EQ(replies[0].as<PassOnReply>()->outcome->code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(PassesOn, ToTheFirstHealthyFallbackWhereAllPrimariesRefuse) {
+TEST(PassesOn, ToTheFirstHealthyFallbackWhenAllPrimariesRefuse) {
   Node node(kOwners, sloppy_config());
   node.install(CopyState::kWhole);
-  node.shard().found_corrupt(Node::key("x"));  // this copy is filling now
+  node.shard().found_corrupt(Node::key("x"));  // The replica is now bootstrapping.
   for (NodeId peer : {2, 3}) {
     node.shard().set_alive(peer, false, node.now);
   }

@@ -57,13 +57,13 @@ TEST(StorageTrouble, WritesGoToOthersAndReadsAreAnswered) {
   EXPECT_EQ(text(node.outcome(read).state.siblings[0].value), "v");
 }
 
-TEST(StorageTrouble, WritesOfOthersAreRefusedSoThatTheyGoOn) {
+TEST(StorageTrouble, ForwardedWritesAreRefused) {
   Node node;
   node.shard().set_storage(StorageTrouble::kFailing);
   EXPECT_EQ(reply_to_passed_on(node, Node::set("w")).status, PassOnStatus::kRefused);
 }
 
-TEST(StorageTrouble, ALoneCopySaysWhatIsWrongUntilItIsOver) {
+TEST(StorageTrouble, SoleReplicaReturnsTheErrorUntilRecovery) {
   Node node({1});
   node.shard().set_storage(StorageTrouble::kFull);
   EXPECT_EQ(node.outcome(node.submit(Node::set("v"))).code, OutcomeCode::kStorageFull);
@@ -73,7 +73,7 @@ TEST(StorageTrouble, ALoneCopySaysWhatIsWrongUntilItIsOver) {
   EXPECT_EQ(text(node.ports.held("k").siblings[0].value), "v");
 }
 
-TEST(StorageTrouble, AReadThatTheEngineFailsIsAskedOfAnother) {
+TEST(StorageTrouble, FailedLocalReadIsForwarded) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
   const ClientToken token = node.submit(Node::read(1));

@@ -18,7 +18,7 @@ ReplicateAck replicate_during_transfer(Node& node, const State& state, Epoch epo
   return *node.ports.take<ReplicateAck>().at(0).as<ReplicateAck>();
 }
 
-// Node 1 arrives among the owners of a partition that it had nothing of.
+// Node 1 becomes an owner of a partition for which it has no data.
 class Arrival : public ::testing::Test {
  protected:
   Arrival() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kTransferEpoch); }
@@ -44,14 +44,15 @@ TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
   EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
 }
 
-// Owners that fill themselves wait for it, and it for one of them to be whole.
-TEST(ArrivalUntold, TakesNothingInAndAsksForPatience) {
+// The new replica must still answer range reads. Otherwise it would deadlock with bootstrapping
+// owners, which wait for it while it waits for one of them to finish.
+TEST(ArrivalUntold, DefersWritesUntilItKnowsTheReapRounds) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
   node.move(move_to({1, 3, 4}), kTransferEpoch);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kBehind);
-  // A round that it hears of is not one that it fell behind: it has nothing yet.
+  // The replica is still empty, so a newer reap round does not make it stale.
   const std::string record = node.ports.records.add(some_state(node));
   const Rounds rounds{stamp_at_ms(node.now.cluster_ms), 0};
   node.shard().receive(
@@ -75,8 +76,8 @@ TEST(ArrivalUntold, TakesNothingInAndAsksForPatience) {
             AckStatus::kStored);
 }
 
-// What it came back with may have been reaped since, though its tree has been begun anew.
-TEST(ArrivalUntold, IsEmptiedWhereAFlushLeftItsTreeInDoubt) {
+// Data found at startup may since have been reaped elsewhere, even if a flush has reset the tree.
+TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
   node.move(move_to({1, 3, 4}), kTransferEpoch);
@@ -95,7 +96,7 @@ TEST(ArrivalUntold, IsEmptiedWhereAFlushLeftItsTreeInDoubt) {
   EXPECT_EQ(copy.empties_to, reply.rounds.committed);
 }
 
-TEST_F(Arrival, IsWholeAfterMergingFromEnoughOldOwners) {
+TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   node.pass_ms(5);
   const std::vector<Transfer> transfers = node.shard().transfers();
   ASSERT_EQ(transfers.size(), 1U);
@@ -118,8 +119,8 @@ TEST_F(Arrival, IsWholeAfterMergingFromEnoughOldOwners) {
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U);
 }
 
-// A write shows the state before the engine has taken it, and it may yet refuse it.
-TEST_F(Arrival, IsNotWholeByWhatAWriteIsStillToStore) {
+// A write is visible before the engine has stored it, and the store may still fail.
+TEST_F(Arrival, PendingStoreDoesNotCompleteBootstrap) {
   const State state = some_state(node);
   const auto fill = [&] {
     const std::vector<Sent> asked = range_requests(node);
@@ -149,8 +150,8 @@ TEST_F(Arrival, IsNotWholeByWhatAWriteIsStillToStore) {
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
 }
 
-// It may be filling because it lost what it, and the one that is not asked, acknowledged.
-TEST_F(Arrival, CountsNoSourceThatIsFillingUnlessThereIsNoOther) {
+// A source may be bootstrapping because it lost a write that now exists only on the third replica.
+TEST_F(Arrival, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
   node.pass_ms(5);
   fill_from(2);
   fill_from(3, FetchStatus::kFilling);
@@ -159,7 +160,7 @@ TEST_F(Arrival, CountsNoSourceThatIsFillingUnlessThereIsNoOther) {
   EXPECT_EQ(node.copy_state(), CopyState::kWhole) << "nobody knows more";
 }
 
-TEST_F(Arrival, AsksASourceThatWasFillingAgain) {
+TEST_F(Arrival, AsksASourceThatWasBootstrappingAgain) {
   node.shard().set_alive(4, false, node.now);
   node.pass_ms(5);
   fill_from(2);
@@ -171,7 +172,7 @@ TEST_F(Arrival, AsksASourceThatWasFillingAgain) {
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
 }
 
-TEST_F(Arrival, AsksTheOthersBeforeOneThatGoesByAnotherStep) {
+TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
   fill_from(2, FetchStatus::kStale);
   EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{2}));
@@ -181,7 +182,7 @@ TEST_F(Arrival, AsksTheOthersBeforeOneThatGoesByAnotherStep) {
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
 }
 
-TEST_F(Arrival, BeginsAgainUnderAnotherStep) {
+TEST_F(Arrival, RestartsInANewEpoch) {
   node.pass_ms(5);
   fill_from(2);
   node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
@@ -193,14 +194,15 @@ TEST_F(Arrival, BeginsAgainUnderAnotherStep) {
   EXPECT_EQ(node.copy_state(), CopyState::kArriving) << "what was merged before counts no more";
 }
 
-TEST_F(Arrival, IsFillingOnceItLosesWhatItAcked) {
+TEST_F(Arrival, IsBootstrappingOnceItLosesWhatItAcked) {
   const ActorId actor = node.actor();
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
   EXPECT_NE(node.actor(), actor);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kFilling);
-  // N-W+1 of the old list, which it takes the past from, and enough of the new, which it acked for.
+  // The replica must read from N-W+1 old owners for earlier writes, and from enough new owners to
+  // recover the writes that it acknowledged.
   node.pass_ms(5);
   for (NodeId source : {2, 3, 4}) {
     EXPECT_EQ(node.copy_state(), CopyState::kFilling);
@@ -209,12 +211,12 @@ TEST_F(Arrival, IsFillingOnceItLosesWhatItAcked) {
   EXPECT_EQ(node.copy_state(), CopyState::kWhole);
 }
 
-TEST_F(Arrival, IsFillingWhereTheDocumentComesOnBeforeItIsWhole) {
+TEST_F(Arrival, KeepsBootstrappingIfThePhaseAdvancesEarly) {
   node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), CopyState::kFilling);
 }
 
-TEST_F(Arrival, CountsNoStoreOfAFillThatWasGivenUp) {
+TEST_F(Arrival, IgnoresStoresFromAnAbandonedBootstrap) {
   node.ports.store_status = StoreStatus::kPending;
   node.pass_ms(5);
   fill_from(2);
@@ -241,8 +243,7 @@ TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
   EXPECT_NE(node.actor(), actor) << "it may lack what the other one had met";
 }
 
-// This node has missed the documents in which it lost the partition.
-TEST(Filling, TakesSoManyPartitionsAtATime) {
+TEST(Filling, LimitsConcurrentPartitions) {
   constexpr size_t kAtATime = 8;
   Node node;
   node.install(CopyState::kWhole);
@@ -254,7 +255,7 @@ TEST(Filling, TakesSoManyPartitionsAtATime) {
   node.pass_ms(5);
   std::vector<Sent> asked = node.ports.take<FetchRange>();
   EXPECT_EQ(asked.size(), kAtATime);
-  for (int source = 0; source < 2; ++source) {  // N-W+1 others each
+  for (int source = 0; source < 2; ++source) {  // Each partition reads from N-W+1 sources.
     for (const Sent& one : asked) {
       answer_range(node, one, {}, /*done=*/true);
     }
@@ -265,7 +266,7 @@ TEST(Filling, TakesSoManyPartitionsAtATime) {
   EXPECT_EQ(node.shard().transfers().size(), kPartitions - kAtATime);
 }
 
-TEST(Arriving, ACopyThatWasWholeOnceArrivesAnew) {
+TEST(Arriving, ReturningReplicaBootstrapsAgain) {
   Node node;
   const ActorId actor = node.actor();
   node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kTransferEpoch + 5);
@@ -273,8 +274,8 @@ TEST(Arriving, ACopyThatWasWholeOnceArrivesAnew) {
   EXPECT_NE(node.actor(), actor);
 }
 
-// Of nodes 1, 2 and 3, nodes 2 and 3 may have acknowledged what node 1 has never seen.
-TEST(Staying, ACopyCatchesUpWhereItsListGetsShorterAndServesMeanwhile) {
+// Nodes 2 and 3 may have acknowledged writes that node 1 has never seen.
+TEST(Staying, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile) {
   Node node;
   const ActorId actor = node.actor();
   node.move(move_to({1, 2}), kTransferEpoch);
@@ -337,7 +338,7 @@ class Departing : public ::testing::Test {
   const State held;
 };
 
-TEST_F(Departing, TakesPartInNothing) {
+TEST_F(Departing, ServesNoRequests) {
   EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
   EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
@@ -346,7 +347,7 @@ TEST_F(Departing, TakesPartInNothing) {
   EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
 }
 
-TEST_F(Departing, GoesOnceEveryOwnerHasWhatItHolds) {
+TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
   ASSERT_TRUE(give_page());
   const std::vector<Sent> asked = fetches();
   ASSERT_EQ(asked.size(), 3U);
@@ -384,7 +385,7 @@ TEST_F(Departing, WaitsForOwnersThatAreDown) {
   EXPECT_EQ(fetches().size(), 3U) << "the page once more";
 }
 
-TEST_F(Departing, AsksAgainWhoGoesByAnotherStepOrRefuses) {
+TEST_F(Departing, RetriesAfterEpochMismatchOrRefusal) {
   for (const FetchStatus status :
        {FetchStatus::kBehind, FetchStatus::kStale, FetchStatus::kOverloaded}) {
     ASSERT_TRUE(give_page());
@@ -401,7 +402,7 @@ TEST_F(Departing, AsksAgainWhoGoesByAnotherStepOrRefuses) {
   EXPECT_FALSE(is_erased());
 }
 
-TEST_F(Departing, GoesToTheOwnersOfNow) {
+TEST_F(Departing, HandsOffToTheCurrentOwners) {
   ASSERT_TRUE(give_page());
   const std::vector<Sent> before = fetches();
   node.move(move_to({3, 4}), kTransferEpoch + 1);

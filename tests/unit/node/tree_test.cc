@@ -1,4 +1,4 @@
-// A copy's Merkle tree tells what the copy holds, whatever happens to it.
+// Tests that a replica's Merkle tree always matches its stored data.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -43,7 +43,7 @@ Operation set(const std::string& name, std::string_view value) {
   return operation;
 }
 
-/// Answers what is read of ranges until nothing more is asked. `between` runs before each answer.
+/// Answers all range reads, calling `between` before each reply.
 template <typename Between>
 void answer_reads(Node& node, Between between) {
   for (int turns = 0; turns < 200; ++turns) {
@@ -103,7 +103,7 @@ TEST(CopyTree, FollowsWritesOfClientsAndPeers) {
   EXPECT_EQ(tree_of(node).tree().keys(), 3U);
 }
 
-TEST(CopyTree, OfAnEngineThatRefusesStaysAsItWas) {
+TEST(CopyTree, IsUnchangedByAFailedStore) {
   Node node;
   node.submit(set("a", "1"));
   node.ports.store_status = StoreStatus::kFailed;
@@ -111,7 +111,7 @@ TEST(CopyTree, OfAnEngineThatRefusesStaysAsItWas) {
   expect_exact(node);
 }
 
-TEST(CopyTree, TellsWhatIsShownAfterAWriteIsLost) {
+TEST(CopyTree, MatchesStorageAfterALostWrite) {
   Node node;
   node.submit(set("a", "1"));
   const State shown = node.ports.held("a");
@@ -122,7 +122,7 @@ TEST(CopyTree, TellsWhatIsShownAfterAWriteIsLost) {
   expect_exact(node);
 }
 
-TEST(CopyTree, IsBuiltAnewAfterAQuarantineWhileWritesGoOn) {
+TEST(CopyTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   Node node;
   for (const std::string& name : kKeys) {
     node.submit(set(name, "1"));
@@ -145,7 +145,7 @@ TEST(CopyTree, IsBuiltAnewAfterAQuarantineWhileWritesGoOn) {
   expect_exact(node);
 }
 
-TEST(CopyTree, AfterAFlushKnowsWhatIsAboveIt) {
+TEST(CopyTree, ContainsOnlySurvivorsAfterAFlush) {
   Node node({1});
   node.submit(set("a", "old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
@@ -157,7 +157,7 @@ TEST(CopyTree, AfterAFlushKnowsWhatIsAboveIt) {
   EXPECT_EQ(tree_of(node).tree().keys(), 1U);
 }
 
-TEST(CopyTree, OfACopyThatComesAfterAFlushIsFit) {
+TEST(CopyTree, IsExactForAReplicaAssignedAfterAFlush) {
   Node node({2, 3, 4});
   node.install(CopyState::kWhole, stamp_ms_from(node.now, 300));
   answer_reads(node);
@@ -166,7 +166,7 @@ TEST(CopyTree, OfACopyThatComesAfterAFlushIsFit) {
   EXPECT_TRUE(tree_of(node).is_exact());
 }
 
-TEST(CopyTree, CountsWhatIsThereAtStartAndIsFoldedToWhatSuits) {
+TEST(CopyTree, IsBuiltAtStartupAndShrunkToFit) {
   Node node;
   const State held = register_state({stamp_ms_from(node.now, -5), 9}, "old");
   node.ports.hold("a", held);

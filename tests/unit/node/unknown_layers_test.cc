@@ -2,8 +2,8 @@
 
 #include "tests/unit/node/node.h"
 
-// A peer may know of layers of the ring that this node has not heard of, or say so. Messages that
-// name a key are no part of it: its partition is what this node's own document says.
+// A peer may name a partition in a ring layer that this node does not know. Messages that name a
+// key are not affected, because the receiver computes their partition itself.
 
 namespace kindred {
 namespace {
@@ -29,7 +29,7 @@ class UnknownLayers : public testing::TestWithParam<uint16_t> {
   Node node_;
 };
 
-TEST_P(UnknownLayers, EndNoNode) {
+TEST_P(UnknownLayers, DoNotCrashTheNode) {
   FetchRange range;
   range.entries_max = 10;
   range.bytes_max = 1000;

@@ -7,7 +7,7 @@
 #include "replication/types/sorted_set.h"
 #include "tests/unit/node/node.h"
 
-// Clients that wait for keys, as one shard sees them: its own and other nodes'.
+// Tests how a shard handles local and remote clients that block on keys.
 
 namespace kindred {
 namespace {
@@ -29,7 +29,7 @@ Await wait(MessageId client, AwaitPart part = AwaitPart::kBegin) {
 
 class WaitsTest : public ::testing::Test {
  protected:
-  /// A state with so many members, written by another node.
+  /// Returns a sorted set of `count` members, written by another node.
   State members(int count) const {
     State state;
     for (int i = 0; i < count; ++i) {
@@ -53,7 +53,7 @@ class WaitsTest : public ::testing::Test {
     node_.shard().receive(2, write, node_.now);
   }
 
-  /// Of this node's own clients, and of others, since the last call.
+  /// Returns the local and remote clients woken since the last call.
   std::vector<MessageId> woken() {
     node_.shard().wake_clients(node_.now);
     std::vector<MessageId> all = std::exchange(node_.ports.woken, {});
@@ -68,7 +68,7 @@ class WaitsTest : public ::testing::Test {
   MessageId last_write_ = 1000;
 };
 
-TEST_F(WaitsTest, AWriteOfAnyOriginWakesWhoWaits) {
+TEST_F(WaitsTest, WriteWakesLocalAndRemoteClients) {
   node_.shard().await(wait(kOwnClient), node_.now);
   node_.shard().receive(2, wait(kOthersClient), node_.now);
   EXPECT_EQ(woken(), Clients{});
@@ -78,7 +78,7 @@ TEST_F(WaitsTest, AWriteOfAnyOriginWakesWhoWaits) {
   EXPECT_EQ(woken(), Clients{kOthersClient});
 }
 
-TEST_F(WaitsTest, WhatCameBeforeTheClientWakesItAtOnce) {
+TEST_F(WaitsTest, ExistingDataWakesAClientImmediately) {
   node_.ports.hold("k", members(1));
   node_.shard().await(wait(kOwnClient), node_.now);
   EXPECT_EQ(woken(), Clients{kOwnClient});
@@ -95,7 +95,7 @@ TEST_F(WaitsTest, AnotherTypeWakesNobody) {
   EXPECT_EQ(woken(), Clients{});
 }
 
-TEST_F(WaitsTest, ClientsWaitWhereRequestsMeet) {
+TEST_F(WaitsTest, ClientsWaitAtTheFirstLiveReplica) {
   Node third({2, 1, 3});
   third.shard().await(wait(kOwnClient), third.now);
   const auto sent = third.ports.take<Await>();
@@ -109,7 +109,7 @@ TEST_F(WaitsTest, ClientsWaitWhereRequestsMeet) {
   EXPECT_TRUE(third.ports.take<Await>().empty()) << "this node is the next";
 }
 
-TEST_F(WaitsTest, TheNextOneIsWokenWhereTheFirstOneSaysNothing) {
+TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
   node_.shard().receive(2, wait(kOwnClient), node_.now);
   node_.shard().receive(3, wait(kOthersClient), node_.now);
   replicate(members(1));
@@ -120,7 +120,7 @@ TEST_F(WaitsTest, TheNextOneIsWokenWhereTheFirstOneSaysNothing) {
   EXPECT_EQ(woken(), Clients{kOthersClient});
 }
 
-TEST_F(WaitsTest, WhoComesLaterTakesNothingThatOthersWaitFor) {
+TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
   node_.reown({1}, kEpoch + 1);
   node_.ports.hold("k", members(1));
   Operation pop = Node::operation(
@@ -139,7 +139,7 @@ TEST_F(WaitsTest, WhoComesLaterTakesNothingThatOthersWaitFor) {
   EXPECT_TRUE(node_.outcome(node_.submit(pop)).applied);
 }
 
-/// Two clients were woken, and the request of the one that came later is here.
+/// Two clients were woken, and the second client's request arrives first.
 class WokenAtOnce : public WaitsTest {
  protected:
   void SetUp() override {
@@ -174,18 +174,18 @@ TEST_F(WokenAtOnce, TheLaterOneWaitsForTheRequestOfTheFirst) {
   EXPECT_TRUE(has_begun());
 }
 
-TEST_F(WokenAtOnce, NotForOneThatWaitsNoMore) {
+TEST_F(WokenAtOnce, LaterClientProceedsIfTheFirstCancels) {
   node_.shard().receive(2, wait(kFirst, AwaitPart::kEnd), node_.now);
   EXPECT_TRUE(has_begun());
 }
 
-TEST_F(WokenAtOnce, NorForLong) {
+TEST_F(WokenAtOnce, LaterClientProceedsAfterATimeout) {
   EXPECT_TRUE(node_.shard().needs_tick());
   node_.now.mono_us += WokenTries::kPatienceUs;
   EXPECT_TRUE(has_begun());
 }
 
-TEST(WokenTries, RunByTurnAndEachKeyByItself) {
+TEST(WokenTries, RunInOrderPerKey) {
   using Requests = std::vector<uint64_t>;
   WokenTries tries;
   for (const uint64_t turn : {1, 2, 2, 3}) {

@@ -7,7 +7,7 @@ namespace {
 
 using namespace node_test;
 
-TEST(Write, ASingleNodeAnswersWithinTheStep) {
+TEST(Write, SingleNodeRepliesSynchronously) {
   Node node({1});
   const ClientToken token = node.submit(Node::set("v"));
   ASSERT_TRUE(node.replied(token));
@@ -19,7 +19,7 @@ TEST(Write, ASingleNodeAnswersWithinTheStep) {
   EXPECT_FALSE(node.shard().needs_tick() && node.shard().operations_in_flight() > 0);
 }
 
-TEST(Write, AnswersAtWWithTheWholeStateAtEveryOwner) {
+TEST(Write, SendsTheFullStateAndRepliesAfterWAcks) {
   Node node;
   const State before = put_state({stamp_ms_from(node.now, -50), 9}, "sibling");
   node.ports.hold("k", before);
@@ -79,8 +79,8 @@ TEST(Write, TimesOutAtItsDeadlineByTicksAlone) {
   EXPECT_EQ(node.outcome(token).seen, 1);
 }
 
-// A deadline is for a lack of progress, not for size.
-TEST(Write, IsWaitedForAsLongAsItsRecordMoves) {
+// The timeout measures lack of progress, so a large record may take longer.
+TEST(Write, DoesNotTimeOutWhileItsTransferProgresses) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   const MessageId id = node.ports.take<Replicate>().at(0).as<Replicate>()->id;
@@ -106,7 +106,7 @@ TEST(Write, EndsOnceItsQuorumCannotBeMet) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(Write, RefusesNumbersThatCannotBe) {
+TEST(Write, RejectsImpossibleQuorums) {
   Node node;
   Operation set = Node::set("v");
   set.quorum.w = 4;
@@ -129,7 +129,7 @@ TEST(Write, NeedsAnEngineThatSyncsForDw) {
   EXPECT_EQ(able.ports.stores[0].durability, Durability::kSynced);
 }
 
-TEST(Write, ASetWhoseReplicaHeldAHigherDotIsStampedAgain) {
+TEST(Write, SetGetsANewTimestampIfAReplicaIsAhead) {
   MinorityNode node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> first = node.ports.take<Replicate>();
@@ -150,8 +150,8 @@ TEST(Write, ASetWhoseReplicaHeldAHigherDotIsStampedAgain) {
   EXPECT_EQ(node.shard().metrics().restamped_writes, 1U);
 }
 
-// A client may send several writes of a key without waiting, and another one's come between them.
-TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
+// A client may pipeline writes to a key while another client's writes arrive between them.
+TEST(Write, NewTimestampPreservesPipelineOrder) {
   for (const bool is_second_answered : {true, false}) {
     MinorityNode node;
     const ClientToken first = node.submit(Node::set("a"));
@@ -179,7 +179,7 @@ TEST(Write, OneThatIsStampedAgainStaysBeforeThoseThatFollowed) {
   }
 }
 
-TEST(Write, TheLastOfThreeStaysThoughItIsAnsweredFirst) {
+TEST(Write, LastWriteWinsEvenIfAcknowledgedFirst) {
   MinorityNode node;
   std::vector<Sent> writes;
   for (const char* value : {"a", "b", "c"}) {
@@ -199,7 +199,7 @@ TEST(Write, TheLastOfThreeStaysThoughItIsAnsweredFirst) {
   EXPECT_EQ(text(node.ports.held("k").siblings.at(0).value), "c");
 }
 
-TEST(Write, OneThatWasReplacedNeedsItsQuorumAllTheSame) {
+TEST(Write, SupersededWriteStillNeedsItsQuorum) {
   MinorityNode node;
   Operation set = Node::set("a");
   set.quorum.w = 3;
@@ -212,7 +212,7 @@ TEST(Write, OneThatWasReplacedNeedsItsQuorumAllTheSame) {
   EXPECT_EQ(node.outcome(first).code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(Write, APutIsNotStampedAgain) {
+TEST(Write, PutKeepsItsTimestamp) {
   Node node;
   const ClientToken token = node.submit(Node::operation(OpKind::kPut, "v"));
   node.ack(node.ports.take<Replicate>()[0], AckStatus::kStored, {stamp_ms_from(node.now, 400), 77});
@@ -230,7 +230,7 @@ TEST(Write, RefusesMoreSiblingsThanAllowed) {
   EXPECT_EQ(node.ports.held("k").siblings.size(), 2U);
 }
 
-TEST(Write, RemovesWithAnEmptyContextNothing) {
+TEST(Write, RemoveWithAnEmptyContextIsANoOp) {
   Node node;
   const ClientToken token = node.submit(Node::operation(OpKind::kRemove));
   ASSERT_TRUE(node.replied(token));
@@ -259,7 +259,7 @@ TEST(Write, WaitsForAPendingLoadAndAPendingStore) {
   EXPECT_EQ(text(node.ports.held("k").siblings[0].value), "v");
 }
 
-TEST(Write, AnEngineThatRefusesEndsTheActor) {
+TEST(Write, AnEngineThatRefusesRetiresTheActor) {
   Node node;
   const ActorId before = node.actor();
   node.ports.store_status = StoreStatus::kFailed;
@@ -269,7 +269,7 @@ TEST(Write, AnEngineThatRefusesEndsTheActor) {
   EXPECT_EQ(node.ports.unread_messages(), 0U) << "nothing left this node";
 }
 
-TEST(Write, AStoreThatFailsLaterEndsTheActorAndTheWritesUnderWay) {
+TEST(Write, AStoreThatFailsLaterRetiresTheActorAndTheWritesUnderWay) {
   Node node;
   node.ports.store_status = StoreStatus::kPending;
   const ActorId before = node.actor();
@@ -286,9 +286,9 @@ TEST(Write, AStoreThatFailsLaterEndsTheActorAndTheWritesUnderWay) {
   EXPECT_EQ(node.outcome(second).code, OutcomeCode::kNoQuorumWrite);
 }
 
-// Two other copies acknowledged, the client has its answer, and then this copy loses the write. Had
-// its actor gone on, its next write's vector entry would claim to know the lost one.
-TEST(Write, AStoreThatFailsAfterTheAnswerEndsTheActorToo) {
+// The local store fails after two peers have acknowledged and the client has its reply. If the
+// replica kept its actor, its next version vector would wrongly cover the lost write.
+TEST(Write, AStoreThatFailsAfterTheAnswerRetiresTheActorToo) {
   Node node;
   node.ports.store_status = StoreStatus::kPending;
   const ActorId before = node.actor();
@@ -304,7 +304,7 @@ TEST(Write, AStoreThatFailsAfterTheAnswerEndsTheActorToo) {
   EXPECT_EQ(node.shard().metrics().storage_failures, 1U);
 }
 
-TEST(Wait, CountsTheOtherCopies) {
+TEST(Wait, CountsTheOtherReplicas) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kSpread);
@@ -318,7 +318,7 @@ TEST(Wait, CountsTheOtherCopies) {
   EXPECT_EQ(node.outcome(token).integer, 1);
 }
 
-TEST(Wait, ForMoreThanThereAreCountsAllThatAnswer) {
+TEST(Wait, CountsAllAcksIfTooManyAreRequested) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kSpread);
@@ -333,7 +333,7 @@ TEST(Wait, ForMoreThanThereAreCountsAllThatAnswer) {
   EXPECT_EQ(node.outcome(token).integer, 2);
 }
 
-TEST(Wait, EndsAtItsDeadlineWithWhatItHas) {
+TEST(Wait, ReturnsThePartialCountOnTimeout) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   node.shard().set_alive(3, false, node.now);
@@ -350,7 +350,7 @@ TEST(Wait, EndsAtItsDeadlineWithWhatItHas) {
   EXPECT_EQ(node.outcome(token).integer, 0);
 }
 
-TEST(Write, ThePartOfItsQuorumThatIsNotMetIsNamed) {
+TEST(Write, ReportsWhichQuorumWasNotMet) {
   Node node;
   Operation set = Node::set("v");
   set.quorum.w = 1;
@@ -370,7 +370,7 @@ TEST(Write, ThePartOfItsQuorumThatIsNotMetIsNamed) {
   EXPECT_EQ(node.outcome(refused).seen, 2);
 }
 
-TEST(Wait, CountsOnlyCopiesOfTheWriteItWaitsFor) {
+TEST(Wait, CountsOnlyReplicasOfTheWriteItWaitsFor) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kSpread);
@@ -392,7 +392,7 @@ TEST(Wait, CountsOnlyCopiesOfTheWriteItWaitsFor) {
   EXPECT_TRUE(node.ports.take<Replicate>().empty());
 }
 
-TEST(Write, AnAckToAnEarlierRunsRequestIsNone) {
+TEST(Write, IgnoresAcksFromBeforeARestart) {
   ShardConfig config = Node::default_config();
   config.id_seed = 71;
   Node before({1, 2, 3}, config);

@@ -1,2 +1,2 @@
-# The simulator's judge of answers has a test of its own: it must find what is wrong, and nothing else.
+# Tests that the simulator's reply checker rejects wrong replies and accepts correct ones.
 kindred_test(order_test OPTIMISED SOURCES append_history_test.cc order_test.cc serial_history_test.cc DEPENDS kindred_order)

@@ -44,24 +44,24 @@ Verdict judge(std::vector<Call> calls, uint32_t keys = 1) {
   return find_order(std::move(calls), keys, 0).verdict;
 }
 
-TEST(Order, ExplainsWhatRunsOneAfterTheOther) {
+TEST(Order, AcceptsSequentialCalls) {
   EXPECT_EQ(judge({}), Verdict::kExplained);
   EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 2)}), Verdict::kExplained);
 }
 
-TEST(Order, OrdersWhatRunsAtOnceByWhatWasTold) {
+TEST(Order, OrdersConcurrentCallsByTheirReplies) {
   EXPECT_EQ(judge({incr(0, 10, 2), incr(1, 9, 3), incr(2, 8, 1), left(11, 3)}),
             Verdict::kExplained);
 }
 
-TEST(Order, FindsANumberThatWasToldTwice) {
+TEST(Order, DetectsADuplicateCounterValue) {
   const OrderFound found = find_order({incr(0, 10, 1), incr(5, 15, 1), left(20, 1)}, 1, 0);
   EXPECT_EQ(found.verdict, Verdict::kUnexplained);
   EXPECT_EQ(found.at_us, 15U) << "where it went wrong";
   EXPECT_NE(found.text.find("INCRBY 1"), std::string::npos) << found.text;
 }
 
-TEST(Order, FindsAnswersThatGoBack) {
+TEST(Order, DetectsDecreasingReplies) {
   EXPECT_EQ(judge({incr(0, 1, 2), incr(2, 3, 1)}), Verdict::kUnexplained);
 }
 
@@ -79,7 +79,7 @@ TEST(Order, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
       << "it had not been asked for yet";
 }
 
-TEST(Order, LetsOneTakeWhatIsAbsentAlone) {
+TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
   const auto take = [](uint64_t began_us, uint64_t ended_us, int64_t token, int64_t told) {
     return call(began_us, ended_us, {effect(Kind::kSetAbsent, token, told)});
   };
@@ -95,7 +95,7 @@ TEST(Order, LetsOneTakeWhatIsAbsentAlone) {
       << "the first may have shown, and not stayed";
 }
 
-TEST(Order, EndsAKeyWithItsTime) {
+TEST(Order, ModelsExpiry) {
   const auto take = [](uint64_t at_us, int64_t told) {
     Effect taken = effect(Kind::kSetAbsent, 7, told);
     taken.lives_us = 100;
@@ -108,11 +108,11 @@ TEST(Order, EndsAKeyWithItsTime) {
       << "clocks may differ by so much";
 }
 
-TEST(Order, DoesATransactionAtOnce) {
+TEST(Order, RequiresAtomicTransactions) {
   const Call paid = call(0, 1, {effect(Kind::kAdd, 1, 1, 0)});
   const Call moved = call(2, 9, {effect(Kind::kAdd, -1, 0, 0), effect(Kind::kAdd, 1, 1, 1)});
   const auto look = [](std::optional<int64_t> first, std::optional<int64_t> second) {
-    // It pays in too, so that it does not only look.
+    // The increment keeps this transaction from being read-only.
     return call(3, 8,
                 {effect(Kind::kRead, 0, first, 0), effect(Kind::kRead, 0, second, 1),
                  effect(Kind::kAdd, 5, 5, 2)});
@@ -123,7 +123,7 @@ TEST(Order, DoesATransactionAtOnce) {
   EXPECT_EQ(judge({paid, moved, look(1, 1)}, 3), Verdict::kUnexplained);
 }
 
-TEST(Order, HoldsATransactionToWhatItWatched) {
+TEST(Order, EnforcesWatch) {
   Effect set = effect(Kind::kSet, 9, std::nullopt);
   set.is_watched = true;
   set.watched = 1;
@@ -137,7 +137,7 @@ TEST(Order, TakesLongHistories) {
   std::vector<Call> calls;
   for (int64_t i = 0; i < kCalls; ++i) {
     const auto at_us = static_cast<uint64_t>(i) * 10;
-    const bool is_known = i % 20 != 0;  // each other unknown one has happened
+    const bool is_known = i % 20 != 0;  // Every second call with an unknown outcome took effect.
     calls.push_back(incr(at_us, is_known ? at_us + 35 : kUnknown, i + 1 - (i + 20) / 40));
   }
   EXPECT_EQ(judge(calls), Verdict::kExplained);

@@ -51,7 +51,7 @@ TEST(FrameTest, GoldenBytes) {
             "03000000000000007061796c6f6164");
 }
 
-TEST(FrameTest, FramesComeBackHoweverTheyAreCut) {
+TEST(FrameTest, FramesSurviveAnyFragmentation) {
   std::mt19937_64 prng(3);
   std::vector<std::string> payloads;
   std::string stream;
@@ -88,14 +88,14 @@ TEST(FrameTest, EveryFlippedBitIsRefused) {
     flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << (bit % 8)));
     FrameReader reader;
     reader.set_cluster(kOrigin.cluster_id);
-    // A frame that announces more waits for it: what follows must not make it good.
+    // If the flip increased the length, the extra bytes must not make the frame valid.
     feed(reader, flipped + std::string(300, '\0'));
     Frame frame;
     EXPECT_NE(reader.next(&frame), FrameStatus::kFrame) << "bit " << bit;
   }
 }
 
-// Nothing is waited for by a length that isn't as it was sent.
+// The reader must not wait for a payload whose length field is corrupt.
 TEST(FrameTest, ADamagedHeaderIsRefusedBeforeAnythingFollows) {
   const std::string bytes = frame_of("some payload", FrameKind::kData);
   constexpr size_t kCheckedBits = 24 * 8;  // from the version to the check itself
@@ -139,7 +139,7 @@ TEST(FrameTest, EachCheckHasItsReason) {
   EXPECT_EQ(error_of(frame_of(std::string(1001, 'x'))), FrameError::kTooLong);
 }
 
-TEST(FrameTest, AnErrorStays) {
+TEST(FrameTest, ErrorsAreSticky) {
   FrameReader reader;
   feed(reader, std::string(kFrameHeaderBytes, 'x') + frame_of("fine"));
   Frame frame;
@@ -163,8 +163,8 @@ TEST(FrameTest, ForeignDataIsRefusedAndForeignMembershipHandedOver) {
   EXPECT_EQ(reader.error(), FrameError::kForeignCluster);
 }
 
-// Who is about to join is sent data before it has the document that says so.
-TEST(FrameTest, WhoHasNoClusterYetTakesDataOfAnyAndOfNoneNot) {
+// A joining node can receive data before it receives the cluster configuration.
+TEST(FrameTest, AJoiningNodeAcceptsDataWithAnyClusterId) {
   FrameReader joining;
   feed(joining, frame_of("d", FrameKind::kData));
   Frame taken;
@@ -195,7 +195,7 @@ TEST(FrameTest, AnAnnouncedLengthTakesNoMemory) {
   }
 }
 
-TEST(FrameBuilderTest, IsUsedAgainAndMovedAway) {
+TEST(FrameBuilderTest, CanBeReusedAndMoved) {
   FrameBuilder builder;
   EXPECT_EQ(builder.size_bytes(), 0U);
   FrameReader reader;

@@ -7,7 +7,7 @@
 
 namespace kindred {
 
-/// Two digits a byte, as golden bytes are written in the tests.
+/// Returns `bytes` in hexadecimal, two digits per byte.
 inline std::string hex(std::string_view bytes) {
   std::string text;
   char room[3];

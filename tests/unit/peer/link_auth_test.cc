@@ -36,7 +36,7 @@ std::string tagged(FrameMac& mac, std::string_view payload) {
   return bytes.append(tag.data(), tag.size());
 }
 
-/// What a reader makes of bytes: payloads, and how it ends.
+/// Feeds `bytes` to a frame reader and returns the payloads and the final status.
 std::string read(FrameMac mac, std::string_view bytes) {
   FrameReader reader;
   reader.expect_tags(std::move(mac));
@@ -51,7 +51,7 @@ std::string read(FrameMac mac, std::string_view bytes) {
   return seen + (status == FrameStatus::kError ? std::string(name_of(reader.error())) : "");
 }
 
-TEST(LinkHandshakeTest, BothSidesOfOneSecretAreProven) {
+TEST(LinkHandshakeTest, ASharedSecretAuthenticatesBothSides) {
   EXPECT_TRUE(Link().proven);
 }
 
@@ -100,7 +100,7 @@ TEST(FrameMacTest, FramesInTheirOrderPass) {
   EXPECT_EQ(read(link.dialled.frame_mac(), bytes), "one;two;;");
 }
 
-TEST(FrameMacTest, WhatIsRepeatedLeftOutOrSwappedDoesNot) {
+TEST(FrameMacTest, RejectsReplayedMissingOrReorderedFrames) {
   Link link;
   FrameMac mac = link.dialler.frame_mac();
   const std::string one = tagged(mac, "one");
@@ -114,7 +114,7 @@ TEST(FrameMacTest, WhatIsRepeatedLeftOutOrSwappedDoesNot) {
   EXPECT_EQ(read(link.dialled.frame_mac(), untagged + untagged), refused);
 }
 
-TEST(FrameMacTest, NoBitOfAFrameOrItsTagCanBeTurned) {
+TEST(FrameMacTest, RejectsAnyFlippedBit) {
   Link link;
   FrameMac mac = link.dialler.frame_mac();
   const std::string one = tagged(mac, "one");

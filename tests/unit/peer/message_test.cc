@@ -73,7 +73,7 @@ Outcome some_outcome() {
   return outcome;
 }
 
-// One message of each kind with all that it points to.
+// Holds one message of each kind, and the data that the messages point to.
 class MessageTest : public ::testing::Test {
  protected:
   MessageTest() : operation_(some_operation()), outcome_(some_outcome()) {
@@ -113,7 +113,7 @@ class MessageTest : public ::testing::Test {
     }
   }
 
-  // The message at `index` after its way through the bytes; owned by reader_.
+  // Encodes and decodes the message at `index`. The result points into `reader_`.
   template <typename T>
   T passed(size_t index) {
     bytes_ = bytes_of(messages_[index]);
@@ -198,7 +198,7 @@ TEST_F(MessageTest, GoldenBytes) {
   }
 }
 
-TEST_F(MessageTest, ReplicateAndItsAckComeBack) {
+TEST_F(MessageTest, ReplicateAndItsAckRoundTrip) {
   const auto replicate = passed<Replicate>(0);
   EXPECT_EQ(replicate.id, 1U);
   EXPECT_EQ(replicate.epoch, 300U);
@@ -215,7 +215,7 @@ TEST_F(MessageTest, ReplicateAndItsAckComeBack) {
   EXPECT_TRUE(ack.is_leader);
 }
 
-TEST_F(MessageTest, AHintComesBackWithItsTarget) {
+TEST_F(MessageTest, AHintRoundTripsWithItsTarget) {
   const auto hint = passed<Replicate>(11);
   EXPECT_EQ(hint.key.hint_for, 0x0102U);
   EXPECT_EQ(hint.key.key, "k");
@@ -224,7 +224,7 @@ TEST_F(MessageTest, AHintComesBackWithItsTarget) {
   EXPECT_EQ(passed<Replicate>(0).key.hint_for, 0U);
 }
 
-TEST_F(MessageTest, FetchAndItsRepliesComeBack) {
+TEST_F(MessageTest, FetchAndItsRepliesRoundTrip) {
   const auto fetch = passed<Fetch>(2);
   EXPECT_EQ(fetch.id, 3U);
   EXPECT_EQ(fetch.epoch, 7U);
@@ -242,7 +242,7 @@ TEST_F(MessageTest, FetchAndItsRepliesComeBack) {
   EXPECT_EQ(digest_only.record, "");
 }
 
-TEST_F(MessageTest, PassOnComesBack) {
+TEST_F(MessageTest, ForwardRoundTrips) {
   const auto pass_on = passed<PassOn>(5);
   ASSERT_NE(pass_on.operation, nullptr);
   EXPECT_EQ(pass_on.epoch, 8U);
@@ -265,7 +265,7 @@ TEST_F(MessageTest, PassOnComesBack) {
   EXPECT_EQ(operation.context, operation_.context);
 }
 
-TEST_F(MessageTest, PassOnRepliesComeBack) {
+TEST_F(MessageTest, ForwardRepliesRoundTrip) {
   const auto reply = passed<PassOnReply>(6);
   ASSERT_NE(reply.outcome, nullptr);
   const Outcome& outcome = *reply.outcome;
@@ -295,7 +295,7 @@ TEST_F(MessageTest, PassOnRepliesComeBack) {
   EXPECT_EQ(refused.outcome, nullptr);
 }
 
-TEST_F(MessageTest, RangesComeBack) {
+TEST_F(MessageTest, RangesRoundTrip) {
   const auto range = passed<FetchRange>(8);
   EXPECT_EQ(range.id, 9U);
   EXPECT_EQ(range.epoch, 9U);
@@ -319,7 +319,7 @@ TEST_F(MessageTest, RangesComeBack) {
   EXPECT_EQ(reply.entries[1].record, "damaged");
 }
 
-TEST_F(MessageTest, TreesAndDigestsComeBack) {
+TEST_F(MessageTest, TreesAndDigestsRoundTrip) {
   const auto fetch = passed<TreeFetch>(12);
   EXPECT_EQ(fetch.epoch, 300U);
   EXPECT_EQ(fetch.partition, 255);
@@ -345,7 +345,7 @@ TEST_F(MessageTest, TreesAndDigestsComeBack) {
   EXPECT_EQ(listed.entries[1].digest, 0U);
 }
 
-TEST_F(MessageTest, RoundsComeBackWhole) {
+TEST_F(MessageTest, ReapingRoundsRoundTrip) {
   EXPECT_EQ(passed<Replicate>(0).rounds, (Rounds{500, 600}));
   const auto call = passed<RoundCall>(17);
   EXPECT_EQ(call.part, RoundPart::kCommit);
@@ -381,8 +381,8 @@ TEST_F(MessageTest, Differences) {
             std::tuple(4U, 7U, kTypeSet, 99U, "ab", "record"));
 }
 
-TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
-  // A body by hand: id, step, partition, flush stamp, level 2, then the nodes.
+TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
+  // Builds a message body: id, step, partition, flush timestamp, level 2, then the tree nodes.
   const auto asks = [this](std::string_view nodes) {
     std::string body(8, 'i');
     body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes);
@@ -400,8 +400,7 @@ TEST_F(MessageTest, ATreeIsAskedForNodesThatItsLevelHas) {
   EXPECT_FALSE(asks(std::string_view("\5\0\0\0\0\0", 6)));
 }
 
-// Reads a payload whole; true where it was well-formed, and then what was read is written again to
-// `again`.
+// Decodes a payload and re-encodes its messages into `again`. Returns false if it is malformed.
 bool read_all(MessageReader& reader, std::string_view payload, uint32_t count, std::string* again) {
   reader.start(data_frame(payload, count));
   again->clear();
@@ -411,7 +410,7 @@ bool read_all(MessageReader& reader, std::string_view payload, uint32_t count, s
   return !reader.failed();
 }
 
-TEST_F(MessageTest, ABatchComesBackAndEveryCutOfItIsRefused) {
+TEST_F(MessageTest, ABatchRoundTripsAndEveryTruncationOfItIsRefused) {
   const auto count = static_cast<uint32_t>(messages_.size());
   std::string again;
   EXPECT_TRUE(read_all(reader_, payload_, count, &again));
@@ -423,7 +422,7 @@ TEST_F(MessageTest, ABatchComesBackAndEveryCutOfItIsRefused) {
   }
 }
 
-TEST_F(MessageTest, WellSummedNonsenseIsRefusedOrReadAsItIs) {
+TEST_F(MessageTest, GarbageIsRejectedOrRoundTrips) {
   std::string again;
   uint64_t refused = 0;
   uint64_t accepted = 0;

@@ -17,7 +17,7 @@ namespace {
 
 constexpr FrameOrigin kOrigin{7, 1};
 
-/// With the checksum, which is the sender's to fill in.
+/// Returns the frame's bytes with the checksum filled in, as the sender would.
 std::string bytes_of(const LargeFrame& frame) {
   std::string bytes;
   while (bytes.size() < frame.size()) {
@@ -38,7 +38,7 @@ Replicate write_of(std::string_view record) {
   return write;
 }
 
-/// The frame's bytes as they come out of a reader that gets them in parts of `cut` bytes.
+/// Feeds a frame to a reader in parts of `cut` bytes and returns the reassembled bytes.
 std::string read(std::string_view bytes, size_t cut) {
   PartReader reader;
   reader.set_cluster(kOrigin.cluster_id);
@@ -54,7 +54,7 @@ std::string read(std::string_view bytes, size_t cut) {
   return {whole->data() + kHeadRoomBytes, whole->size() - kHeadRoomBytes};
 }
 
-TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
+TEST(LargeFrameTest, MatchesTheBuilderForWrites) {
   const std::string record(3 * kPartBytes, 'r');
   const Replicate write = write_of(record);
   const LargeFrame frame = large_frame_of(write, kOrigin);
@@ -70,7 +70,7 @@ TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfTheWrite) {
   EXPECT_EQ(shared.id, write.id);
 }
 
-TEST(LargeFrameTest, IsWhatTheBuilderWouldMakeOfEachKindWithALoad) {
+TEST(LargeFrameTest, MatchesTheBuilderForEveryPayloadKind) {
   trace_large_blocks();
   const Value block = Value::copied(std::string(kPartBytes + 1, 'l'));
   const std::string_view load = block.bytes();
@@ -123,7 +123,7 @@ TEST(FrameBuilderTest, ALargeMessageIsAloneInItsFrame) {
   EXPECT_FALSE(builder.append(ReplicateAck{}));
 }
 
-TEST(PartReaderTest, FramesComeBackHoweverTheyAreCut) {
+TEST(PartReaderTest, FramesSurviveAnyFragmentation) {
   const std::string record(kPartBytes, 'r');
   const std::string bytes = bytes_of(large_frame_of(write_of(record), kOrigin));
   for (const size_t cut : {48UL, 100UL, 4096UL, kPartBytes, bytes.size()}) {
@@ -146,7 +146,7 @@ TEST(PartReaderTest, RefusesWhatIsDamagedTooLongOrForeign) {
             name_of(FrameError::kForeignCluster));
 }
 
-TEST(PartReaderTest, TellsWhoseMessageIsOnItsWay) {
+TEST(PartReaderTest, IdentifiesTheMessageInTransit) {
   const std::string record(kPartBytes, 'r');
   const std::string bytes = bytes_of(large_frame_of(write_of(record), kOrigin));
   PartReader reader;

@@ -1,4 +1,4 @@
-# Shared objects that the loader must refuse, and one that only C knows.
+# Shared objects that the loader must refuse, and one written in plain C.
 foreach(plugin not_a_plugin wrong_version short_table no_name missing_scan missing_try_get pure_c)
   string(TOUPPER ${plugin} macro)
   add_library(plugin_${plugin} MODULE test_plugin.c)
@@ -7,7 +7,7 @@ foreach(plugin not_a_plugin wrong_version short_table no_name missing_scan missi
   set_target_properties(plugin_${plugin} PROPERTIES
     C_STANDARD 99 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
     PREFIX "" OUTPUT_NAME ${plugin} LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/plugins)
-  # In place of the project's, which name C++ warnings.
+  # Replace the project's compiler options, which include C++-only warnings.
   set_property(TARGET plugin_${plugin} PROPERTY COMPILE_OPTIONS -Wall -Wextra -Wpedantic @${KINDRED_WERROR_FILE})
   list(APPEND plugin_targets plugin_${plugin})
 endforeach()

@@ -87,7 +87,7 @@ TEST_F(FaultEngineTest, TheHookSeesEachCallBeforeItRuns) {
   std::vector<EngineCall> calls;
   plan_->set_hook([&](EngineCall call) {
     calls.push_back(call);
-    // The plan may be changed from within.
+    // A hook may change the fault plan.
     plan_->fail_next(EngineCall::kErase, 1, {Status(StatusCode::kReadOnly)});
   });
   ASSERT_TRUE(put(&engine_, "a", "1").ok());

@@ -12,7 +12,7 @@ std::string plugin_path(const std::string& name) {
   return std::string(KINDRED_TEST_PLUGIN_DIR) + "/" + name + ".so";
 }
 
-// The refusal without the path, which must be in it.
+// Checks that the load error contains the plugin's path, and returns the rest of the message.
 std::string refusal(const std::string& name) {
   const LoadedPlugin loaded = load_plugin(plugin_path(name));
   EXPECT_EQ(loaded.status.code, StatusCode::kInvalidArgument);
@@ -25,7 +25,7 @@ std::string refusal(const std::string& name) {
 TEST(LoaderTest, RefusalsNameTheFileAndTheReason) {
   EXPECT_EQ(refusal("no_such_file").substr(0, 16), "can't be loaded:");
   EXPECT_EQ(refusal("not_a_plugin"),
-            "is no engine plugin: it has no symbol kindred_engine_plugin_entry");
+            "is not an engine plugin: it has no symbol kindred_engine_plugin_entry");
   EXPECT_EQ(refusal("wrong_version"), "has engine ABI version 999, this program needs 1");
   EXPECT_EQ(refusal("short_table").substr(0, 38), "its table of functions has 16 bytes, A");
   EXPECT_EQ(refusal("no_name"), "its engine has no name");
@@ -50,7 +50,7 @@ class PureCPluginTest : public testing::Test {
     EXPECT_TRUE(status.ok()) << status.text();
     OpenOptions options;
     options.settings = std::move(settings);
-    // The registry goes; engines it opened stay.
+    // The engine must outlive the registry that opened it.
     return registry.open("pure-c", options);
   }
 };
@@ -103,7 +103,7 @@ TEST_F(PureCPluginTest, ErrorsCrossWithTheirMessages) {
   const OpenedEngine full = open({{"fail", std::string(1000, 'x')}});
   EXPECT_EQ(full.status.code, StatusCode::kNoSpace);
   EXPECT_EQ(full.status.message, std::string(507, 'x'));
-  EXPECT_EQ(open({{"nothing", ""}}).status.message, "plugin engine 'pure-c' opened nothing");
+  EXPECT_EQ(open({{"nothing", ""}}).status.message, "plugin engine 'pure-c' returned null from open");
   const OpenedEngine opened = open();
   std::string value;
   EXPECT_EQ(opened.engine->get("odd", &value).text(), "I/O error: plugin status 4711: odd key");

@@ -23,7 +23,7 @@ std::string refusal(const std::string& path) {
 
 TEST(ResolverLoaderTest, RefusalsNameTheFileAndTheReason) {
   EXPECT_EQ(refusal(std::string(KINDRED_TEST_PLUGIN_DIR) + "/not_a_plugin.so"),
-            "is no resolver plugin: it has no symbol kindred_resolver_plugin_entry");
+            "is not a resolver plugin: it has no symbol kindred_resolver_plugin_entry");
   EXPECT_EQ(refusal(plugin_path("wrong_version")),
             "has resolver ABI version 999, this program needs 1");
   EXPECT_EQ(refusal(plugin_path("short_table")),
@@ -38,7 +38,7 @@ TEST(ResolverLoaderTest, AFileWithNeitherEngineNorResolverIsRefused) {
   const std::string path = std::string(KINDRED_TEST_PLUGIN_DIR) + "/not_a_plugin.so";
   EXPECT_EQ(register_plugin(path, &engines, &resolvers).message,
             "plugin " + path +
-                ": is no plugin: it has neither the symbol kindred_engine_plugin_entry nor "
+                ": is not a plugin: it has neither the symbol kindred_engine_plugin_entry nor "
                 "kindred_resolver_plugin_entry");
 }
 
@@ -55,8 +55,8 @@ TEST(ResolverLoaderTest, AResolverInCWorksThroughTheInterface) {
   ASSERT_TRUE(resolver->resolve("key", values, &resolved).ok());
   EXPECT_EQ(resolved, "one");
   EXPECT_EQ(resolver->resolve("fail", values, &resolved).message, "asked to fail");
-  EXPECT_EQ(resolver->resolve("silent", values, &resolved).message, "it told 0 values");
-  EXPECT_EQ(resolver->resolve("twice", values, &resolved).message, "it told 2 values");
+  EXPECT_EQ(resolver->resolve("silent", values, &resolved).message, "the resolver must return one value but returned 0 values");
+  EXPECT_EQ(resolver->resolve("twice", values, &resolved).message, "the resolver must return one value but returned 2 values");
 }
 
 }  // namespace

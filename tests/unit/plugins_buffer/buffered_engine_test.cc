@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::size_t kEver = 1'000'000;
 
-/// A buffer of 4 KiB before an engine that refuses what the test says.
+/// Puts a 4 KiB write buffer in front of an engine with injectable faults.
 class BufferedEngineTest : public testing::Test {
  protected:
   void SetUp() override {
@@ -81,14 +81,14 @@ TEST_F(BufferedEngineTest, LeavesNoLogBehindAnOrderlyClose) {
   EXPECT_EQ(get("a"), "1");
 }
 
-TEST_F(BufferedEngineTest, WhatTheEngineDidNotTakeIsThereAfterARestart) {
+TEST_F(BufferedEngineTest, UnflushedWritesSurviveARestart) {
   refuse();
   ASSERT_TRUE(put("a", "1").ok());
   ASSERT_TRUE(put("a", "2").ok());
   EXPECT_FALSE(engine_->close().ok()) << "the engine refused";
   engine_.reset();
   EXPECT_EQ(logs(), 1U);
-  open();  // it refuses still: nothing can be written, all can be read
+  open();  // The engine still rejects writes, but all data is readable.
   EXPECT_EQ(get("a"), "2");
   plan_->clear();
   EXPECT_TRUE(engine_->close().ok());
@@ -117,11 +117,11 @@ TEST_F(BufferedEngineTest, RefusesWhileItsEngineDoesAndLosesNothing) {
   }
 }
 
-TEST_F(BufferedEngineTest, ShowsTheNewerOfWhatIsBufferedAndWhatIsNot) {
+TEST_F(BufferedEngineTest, ReturnsTheNewestValue) {
   for (const char* key : {"a", "b", "c", "d"}) {
     ASSERT_TRUE(put(key, "old").ok());
   }
-  ASSERT_TRUE(engine_->erase("x", "y").ok());  // hands all over
+  ASSERT_TRUE(engine_->erase("x", "y").ok());  // This flushes the buffer.
   ASSERT_TRUE(put("b", "new").ok());
   ASSERT_TRUE(put("bb", "new").ok());
   WriteBatch batch;
@@ -138,28 +138,28 @@ TEST_F(BufferedEngineTest, ShowsTheNewerOfWhatIsBufferedAndWhatIsNot) {
   EXPECT_EQ(seen, "a=old b=new bb=new d=old ");
 }
 
-// Nothing is asked of the engine for what was written or read lately.
+// Recently written or read keys are served without calling the engine.
 TEST_F(BufferedEngineTest, AnswersFromMemoryWhatTheEngineHas) {
   ASSERT_TRUE(put("a", "1").ok());
-  ASSERT_TRUE(engine_->erase("x", "y").ok());  // hands all over, and forgets it
+  ASSERT_TRUE(engine_->erase("x", "y").ok());  // This flushes the buffer and clears the cache.
   EXPECT_EQ(get("a"), "1");
   plan_->fail_next(EngineCall::kGet, kEver, {Status(StatusCode::kIoError, "asked"), false});
   EXPECT_EQ(get("a"), "1") << "it was read";
   ASSERT_TRUE(put("a", "2").ok());
   const std::string copy = options_.dir + "-copy";
-  ASSERT_TRUE(engine_->checkpoint(copy).ok());  // hands all over
+  ASSERT_TRUE(engine_->checkpoint(copy).ok());  // This flushes the buffer.
   EXPECT_EQ(get("a"), "2") << "it was written";
   EXPECT_EQ(get("b"), "I/O error: asked");
   std::filesystem::remove_all(copy);
 }
 
-// An engine may forget what was never logged; memory must not go on showing it.
+// The engine may lose an unlogged write, so the cache must not keep serving it.
 TEST_F(BufferedEngineTest, AnswersNothingFromMemoryThatWasNotLogged) {
   WriteBatch batch;
   batch.put("a", "1");
   ASSERT_TRUE(engine_->apply(batch, Durability::kNone).ok());
   const std::string copy = options_.dir + "-copy";
-  ASSERT_TRUE(engine_->checkpoint(copy).ok());  // hands all over
+  ASSERT_TRUE(engine_->checkpoint(copy).ok());  // This flushes the buffer.
   plan_->fail_next(EngineCall::kGet, kEver, {Status(StatusCode::kIoError, "asked"), false});
   EXPECT_EQ(get("a"), "I/O error: asked");
   std::filesystem::remove_all(copy);

@@ -23,7 +23,7 @@ std::string find(const ReadCache& cache, const std::string& key) {
   return cache.find(key, &written) ? std::string(written.value()) : "(none)";
 }
 
-TEST(ReadCache, ShowsWhatWasWrittenBeforeWhatWasRead) {
+TEST(ReadCache, WritesOverrideCachedReads) {
   ReadCache cache(kBytesMax);
   cache.add("a", "read", cache.epoch());
   cache.take_over(table_of("a", "written"));
@@ -36,7 +36,7 @@ TEST(ReadCache, ShowsWhatWasWrittenBeforeWhatWasRead) {
   EXPECT_EQ(cache.bytes(), 0U);
 }
 
-TEST(ReadCache, TakesNoReadThatAWriteOvertook) {
+TEST(ReadCache, DoesNotCacheStaleReads) {
   ReadCache cache(kBytesMax);
   const std::uint64_t epoch = cache.epoch();
   cache.take_over(table_of("a", "new"));

@@ -23,7 +23,7 @@ class WriteLogTest : public testing::Test {
     path_ = log_path(dir_, 7);
     ends_ = write_anew({"a", "b", "c"}, /*syncs=*/true);
   }
-  /// A batch for each key. Returns where they end.
+  /// Writes a new log with one batch per key. Returns the end offset of each batch.
   std::vector<uint64_t> write_anew(const std::vector<std::string>& written, bool syncs) {
     std::filesystem::remove(path_);
     std::unique_ptr<WriteLog> log;
@@ -41,7 +41,7 @@ class WriteLogTest : public testing::Test {
   }
   void TearDown() override { std::filesystem::remove_all(dir_); }
 
-  /// The keys that are read back, one after the other.
+  /// Replays the log and returns its keys, concatenated.
   std::string keys(bool bears_damage, Status* status) {
     std::string found;
     *status = read_log(path_, bears_damage, [&](const WriteBatch& batch) {
@@ -70,7 +70,7 @@ class WriteLogTest : public testing::Test {
   std::vector<uint64_t> ends_;
 };
 
-TEST_F(WriteLogTest, GivesBackWhatWasAppended) {
+TEST_F(WriteLogTest, ReplaysAppendedBatches) {
   Status status;
   EXPECT_EQ(keys(false, &status), "abc");
   EXPECT_TRUE(status.ok()) << status.text();
@@ -102,7 +102,7 @@ TEST_F(WriteLogTest, EndsWhereACrashCutShortWhatWasNotSynced) {
   }
 }
 
-TEST_F(WriteLogTest, TellsThatItIsShorterThanItWasSynced) {
+TEST_F(WriteLogTest, DetectsTruncationOfSyncedData) {
   for (uint64_t bytes = ends_[2] - 1; bytes >= ends_[1]; --bytes) {
     std::filesystem::resize_file(path_, bytes);
     Status status;
@@ -113,7 +113,7 @@ TEST_F(WriteLogTest, TellsThatItIsShorterThanItWasSynced) {
   }
 }
 
-TEST_F(WriteLogTest, TellsOfAFlippedBitInItsHeadOrItsLastBatch) {
+TEST_F(WriteLogTest, ReportsAFlippedBitInItsHeadOrItsLastBatch) {
   for (uint64_t at = 0; at < ends_[2]; ++at) {
     damage(at);
     Status status;
@@ -126,7 +126,7 @@ TEST_F(WriteLogTest, TellsOfAFlippedBitInItsHeadOrItsLastBatch) {
   EXPECT_EQ(keys(true, &status), "abc") << "what can be read is kept";
 }
 
-TEST_F(WriteLogTest, TellsOfDamageBeforeWholeBatches) {
+TEST_F(WriteLogTest, ReportsDamageBeforeWholeBatches) {
   for (uint64_t at = ends_[0]; at < ends_[1]; ++at) {
     damage(at);
     Status status;
@@ -138,7 +138,7 @@ TEST_F(WriteLogTest, TellsOfDamageBeforeWholeBatches) {
   }
 }
 
-TEST_F(WriteLogTest, TakesALossOfPowerForNoDamage) {
+TEST_F(WriteLogTest, PowerLossIsNotCorruption) {
   const std::vector<uint64_t> ends = write_anew({"a", "b", "c"}, /*syncs=*/false);
   zero(ends[0], ends[1] - ends[0]);  // "b" never reached the device, "c" did
   Status status;
@@ -146,7 +146,7 @@ TEST_F(WriteLogTest, TakesALossOfPowerForNoDamage) {
   EXPECT_TRUE(status.ok()) << status.text();
 }
 
-TEST_F(WriteLogTest, TakesNoRecordOutOfAValue) {
+TEST_F(WriteLogTest, DoesNotParseValuesAsRecords) {
   std::string bytes(std::filesystem::file_size(path_), 0);
   std::ifstream(path_, std::ios::binary)
       .read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
@@ -154,7 +154,7 @@ TEST_F(WriteLogTest, TakesNoRecordOutOfAValue) {
   std::unique_ptr<WriteLog> log;
   ASSERT_TRUE(WriteLog::create(path, &log).ok());
   WriteBatch batch;
-  batch.put("k", bytes);  // somebody stores another log as a value
+  batch.put("k", bytes);  // The value is itself a valid log.
   ASSERT_TRUE(log->append(batch).ok());
   std::filesystem::resize_file(path, log->bytes() - 1);
   size_t replayed = 0;

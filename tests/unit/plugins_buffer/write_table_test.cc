@@ -10,7 +10,7 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-TEST(WriteTable, TellsAnEmptyValueFromARemovedOne) {
+TEST(WriteTable, DistinguishesEmptyFromDeleted) {
   WriteTable table;
   WriteBatch batch;
   batch.put("a", "");
@@ -21,7 +21,7 @@ TEST(WriteTable, TellsAnEmptyValueFromARemovedOne) {
   EXPECT_EQ(table.find("c"), nullptr);
 }
 
-TEST(WriteTable, LeavesWhatWasTakenFromItAsItWas) {
+TEST(WriteTable, ReturnedValuesStayUnchanged) {
   WriteTable table;
   for (const char* value : {"first", "other", "a much longer one than these were", "short", ""}) {
     const Written* before = table.find("k");
@@ -37,7 +37,7 @@ TEST(WriteTable, LeavesWhatWasTakenFromItAsItWas) {
   }
 }
 
-/// Keys that share their first bytes, are each other's beginnings, or hold zeros.
+/// Generates keys that share prefixes, are prefixes of each other, or contain zero bytes.
 std::string random_key(std::mt19937& random) {
   std::string key(random() % 3 == 0 ? "same beginning" : "");
   const size_t more = random() % 4 + (key.empty() ? 1 : 0);

@@ -20,7 +20,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Files for values from 1,000 bytes on, before an engine that fails as the test says.
+/// Stores values of 1,000 bytes or more in files, in front of an engine with injectable faults.
 class LargeValuesTest : public testing::Test {
  protected:
   void SetUp() override {
@@ -48,7 +48,7 @@ class LargeValuesTest : public testing::Test {
     EXPECT_TRUE(opened.status.ok()) << opened.status.text();
     return std::move(opened.engine);
   }
-  /// After an orderly close all is removed that nobody refers to.
+  /// Closes and reopens the engine. A clean close removes all unreferenced files.
   void reopen() {
     EXPECT_TRUE(engine_->close().ok());
     engine_ = open("data");
@@ -90,7 +90,7 @@ TEST_F(LargeValuesTest, OnlyLargeValuesHaveFilesAndTheyAreThereAfterARestart) {
   EXPECT_EQ(files().size(), 1U);
 }
 
-TEST_F(LargeValuesTest, AFileGoesWithItsValue) {
+TEST_F(LargeValuesTest, AFileIsDeletedWithItsValue) {
   for (const char* key : {"overwritten", "shrunk", "removed", "erased", "kept"}) {
     ASSERT_TRUE(put(key, large_).ok());
   }
@@ -109,11 +109,11 @@ TEST_F(LargeValuesTest, AFileGoesWithItsValue) {
   EXPECT_EQ(get("kept"), large_);
 }
 
-TEST_F(LargeValuesTest, WhatACrashLeftToNobodyGoes) {
+TEST_F(LargeValuesTest, OrphanedFilesAreRemoved) {
   ASSERT_TRUE(put("kept", large_).ok());
   const fs::path kept = files().front();
   EXPECT_TRUE(engine_->close().ok());
-  // Written whole, but the engine never heard of it; and one that is half written.
+  // Simulate a complete file that the engine does not reference, and a half-written file.
   fs::copy_file(kept, kept.parent_path() / "17.value");
   fs::copy_file(kept, kept.parent_path() / "unfinished");
   engine_ = open("data");
@@ -140,7 +140,7 @@ TEST_F(LargeValuesTest, AWriteWhoseOutcomeIsUnknownMayShowAndHasItsFile) {
   EXPECT_EQ(get("key"), large_);
 }
 
-TEST_F(LargeValuesTest, NothingIsStoredWhereNoFileCanBeWritten) {
+TEST_F(LargeValuesTest, NothingIsStoredIfNoFileCanBeWritten) {
   std::ofstream(root_ + "/data/large-values") << "in the way";
   EXPECT_EQ(put("key", large_).code, StatusCode::kIoError);
   EXPECT_EQ(get("key"), "not found");
@@ -160,7 +160,7 @@ TEST_F(LargeValuesTest, ACheckpointKeepsItsFilesWhateverIsWrittenLater) {
   EXPECT_EQ(get("key"), larger_);
 }
 
-// Whoever stores bytes that look like the engine's own gets them back.
+// A value that looks like an internal file reference must be returned unchanged.
 TEST_F(LargeValuesTest, AValueThatReadsAsAReferenceIsAValue) {
   ASSERT_TRUE(put("key", large_).ok());
   std::string reference;

@@ -1,4 +1,4 @@
-// What is LMDB's own: its map's growth and end, its settings, damage.
+// Tests LMDB-specific behaviour: map growth, the size limit, settings and corruption.
 #include "plugins/lmdb/lmdb_engine.h"
 
 #include <gtest/gtest.h>

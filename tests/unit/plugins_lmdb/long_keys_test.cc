@@ -22,7 +22,7 @@ TEST(LongKeys, OnlyKeysOverTheHeadGoIntoABucket) {
   EXPECT_FALSE(is_bucket(whole.stored_key()));
 }
 
-TEST(LongKeys, ABucketComesBackAsItWas) {
+TEST(LongKeys, ABucketRoundTrips) {
   const std::string big(70000, 'v');
   const std::string bytes = encode_bucket({{"a", "1"}, {"b", ""}, {"ba", big}});
   std::vector<LongRecord> records;
@@ -35,7 +35,7 @@ TEST(LongKeys, ABucketComesBackAsItWas) {
   EXPECT_EQ(find_tail(records, "c"), records.end());
 }
 
-TEST(LongKeys, EveryCutOfABucketIsRefusedOrShorter) {
+TEST(LongKeys, EveryTruncationOfABucketIsRefusedOrShorter) {
   const std::string bytes = encode_bucket({{"tail", "value"}, {"tail2", "value2"}});
   std::vector<LongRecord> records;
   for (std::size_t size = 0; size < bytes.size(); ++size) {

@@ -2,6 +2,6 @@ kindred_test(plugins_memory_test OPTIMISED
   SOURCES ordered_index_test.cc memory_engine_test.cc
   DEPENDS kindred_memory kindred_plugin_api)
 
-# Run by hand: nanoseconds and bytes a record (docs/design/engines.md).
+# A manual benchmark of the time and memory per record (docs/design/engines.md).
 add_executable(measure_memory_engine measure_memory_engine.cc)
 target_link_libraries(measure_memory_engine PRIVATE kindred_memory kindred_plugin_api)

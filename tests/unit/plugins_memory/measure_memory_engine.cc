@@ -1,4 +1,4 @@
-// Prints what the memory engine costs: time of random put and get pairs, bytes over key and value.
+// Measures the memory engine's time per random put and get, and its memory overhead per record.
 #include <malloc.h>
 
 #include <array>
@@ -21,7 +21,7 @@ using kindred::plugins::PinnedValue;
 using kindred::plugins::TryGet;
 using kindred::plugins::WriteBatch;
 
-// kind, slot, hash, key length, key: 29 bytes, as the store writes them.
+// Returns 29-byte keys in the stored format: kind, slot, hash, key length and key.
 std::vector<std::string> make_keys(std::size_t count) {
   std::mt19937_64 random(1);
   std::vector<std::string> keys;
@@ -72,7 +72,7 @@ void measure(std::size_t key_count) {
   const double fill_ns = nanoseconds_since(start, key_count);
   const std::size_t heap_bytes = ::mallinfo2().uordblks - heap_before;
 
-  // The keys asked for lie one after the other: only the engine's own cache misses count.
+  // The lookup keys are contiguous in memory, so only the engine's cache misses are measured.
   constexpr std::size_t kAsked = std::size_t{2} * 1000 * 1000;
   const std::size_t key_bytes = keys[0].size();
   std::string sequence;

@@ -105,7 +105,7 @@ TEST(RecordTest, LongKeysAndEmptyValuesKeepTheirBytes) {
   }
 }
 
-TEST(RecordTest, AValueIsOverwrittenInPlaceOnlyWhereItFitsAndFillsTheBlock) {
+TEST(RecordTest, AValueIsOverwrittenInPlaceOnlyIfItFitsAndFillsTheBlock) {
   Records records;
   const Record record = records.make("key", std::string(1000, 'a'));
   EXPECT_TRUE(overwrite_in_place(record, std::string(990, 'b')));
@@ -153,7 +153,7 @@ TEST(BlockPoolTest, BlocksKeepTheirBytesWhileOthersComeAndGo) {
   }
 }
 
-TEST(BlockPoolTest, EmptyPagesAreGivenBackButOne) {
+TEST(BlockPoolTest, EmptyPagesAreReleasedButOne) {
   BlockPool pool;
   std::vector<char*> blocks(100'000);
   for (char*& block : blocks) {

@@ -35,7 +35,7 @@ TEST(RedisAddress, EveryPartOfAUrl) {
   EXPECT_EQ(unix_socket->password, "secret");
 }
 
-TEST(RedisAddress, WhatIsNoUrlIsRefused) {
+TEST(RedisAddress, InvalidUrlsAreRejected) {
   for (const char* url :
        {"", "localhost", "rediss://localhost", "redis://", "redis://:6379", "redis://host:port",
         "redis://host:70000", "redis://host/x", "redis://[::1", "redis://[::1]6379",

@@ -22,7 +22,7 @@ class LedgerTest : public testing::Test {
   std::string dir_;
 };
 
-TEST_F(LedgerTest, RemembersWhatItWasTold) {
+TEST_F(LedgerTest, PersistsItsState) {
   std::string owner;
   {
     std::unique_ptr<Ledger> ledger;

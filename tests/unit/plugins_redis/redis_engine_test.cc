@@ -1,4 +1,4 @@
-// What is the redis engine's own: a server that hangs, dies, forgets, is full or another's.
+// Tests the redis engine against a server that hangs, dies, loses data, is full or is shared.
 #include "plugins/redis/redis_engine.h"
 
 #include <gtest/gtest.h>
@@ -154,7 +154,7 @@ TEST_F(RedisEngineTest, AnAbsentServerIsNamedInTime) {
   options.settings = {{"url", url}, {"timeout-ms", "100"}};
   const OpenedEngine opened = open_redis_engine(options);
   EXPECT_EQ(opened.status.code, StatusCode::kIoError);
-  EXPECT_NE(opened.status.message.find("is not to be reached: No such file"), std::string::npos)
+  EXPECT_NE(opened.status.message.find("is unreachable: No such file"), std::string::npos)
       << opened.status.message;
 }
 
@@ -190,7 +190,7 @@ TEST_F(RedisEngineTest, DirectoriesShareAServerButNoPrefix) {
   EXPECT_NE(four.status.message.find("'shared:'"), std::string::npos);
 }
 
-TEST_F(RedisEngineTest, AWrongPasswordIsNamedAndNotTold) {
+TEST_F(RedisEngineTest, AWrongPasswordIsReportedButNotRevealed) {
   const RedisServer server({"--requirepass", "right"});
   std::string url = server.url();
   const auto with = [&](const std::string& password) {

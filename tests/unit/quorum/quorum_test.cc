@@ -16,7 +16,7 @@ Ack ack_of(NodeId node, bool is_primary = true, Durability durability = Durabili
   return ack;
 }
 
-TEST(AckSet, TakesOneAckANode) {
+TEST(AckSet, CountsOneAckPerNode) {
   AckSet acks;
   EXPECT_TRUE(acks.add(ack_of(1)));
   EXPECT_FALSE(acks.add(ack_of(1, true, Durability::kSynced)));
@@ -47,7 +47,7 @@ TEST(Shortfall, NamesTheFirstPartThatIsNotMet) {
   EXPECT_EQ(shortfall(acks, rule).seen, 0);
 }
 
-TEST(Shortfall, OfNodesInReach) {
+TEST(Shortfall, CountsReachableNodes) {
   QuorumRule rule;
   rule.needed = 1;
   rule.durable = 3;
@@ -168,7 +168,7 @@ TEST(ResolveQuorum, TakesNumbersOfTheCommandUncapped) {
   EXPECT_EQ(quorum.write.primary, 1);
 }
 
-TEST(ResolveQuorum, RefusesWhatCannotBe) {
+TEST(ResolveQuorum, RejectsImpossibleQuorums) {
   for (uint8_t QuorumSpec::*member :
        {&QuorumSpec::r, &QuorumSpec::w, &QuorumSpec::dw, &QuorumSpec::pr, &QuorumSpec::pw}) {
     QuorumSpec spec;
@@ -184,8 +184,8 @@ TEST(ResolveQuorum, RefusesWhatCannotBe) {
   }
 }
 
-// Whatever R and W are, a read before a write meets every write quorum of the same W.
-TEST(ResolveQuorum, AModifyReadsWhatWritesReach) {
+// For any R and W, the read of a read-modify-write overlaps every write quorum of size W.
+TEST(ResolveQuorum, AModifyOverlapsEveryWriteQuorum) {
   for (uint8_t copies = 1; copies <= 7; ++copies) {
     for (uint8_t read = 1; read <= copies; ++read) {
       for (uint8_t write = 1; write <= copies; ++write) {
@@ -198,7 +198,7 @@ TEST(ResolveQuorum, AModifyReadsWhatWritesReach) {
   }
 }
 
-// What was written before it met the configured W, not its own.
+// Earlier writes used the configured W, so the command's larger W cannot shrink the read quorum.
 TEST(ResolveQuorum, AModifyWithALargerWriteQuorumReadsNoFewer) {
   QuorumSpec spec;
   spec.w = 3;
@@ -208,8 +208,9 @@ TEST(ResolveQuorum, AModifyWithALargerWriteQuorumReadsNoFewer) {
       << "its own kind come before it";
 }
 
-// Of the old list 1, 2, 3 only 1 has it; 3's hint is no primary's word.
-TEST(StrictlyMet, BetweenTwoListsIsMetInEach) {
+// Among the old replicas 1, 2 and 3, only 1 has the write. The hint for 3 does not count as a
+// primary's acknowledgement.
+TEST(StrictlyMet, RequiresOldAndNewReplicas) {
   const auto ack_of = [](NodeId node, bool is_primary, bool is_old, bool is_new) {
     Ack ack;
     ack.node = node;
@@ -237,7 +238,7 @@ struct SourcesCase {
   uint8_t sources;
 };
 
-TEST(FillSources, MeetEveryWriteQuorumThatTheLostMemoryWasPartOf) {
+TEST(FillSources, OverlapEveryWriteQuorumOfTheLostReplica) {
   const SourcesCase cases[] = {{2, 3, 3, 2}, {3, 3, 3, 2}, {1, 3, 3, 2}, {2, 3, 1, 0},
                                {2, 3, 2, 1}, {1, 2, 2, 1}, {3, 5, 5, 3}, {0, 3, 3, 2}};
   for (const SourcesCase& one : cases) {
@@ -249,8 +250,8 @@ TEST(FillSources, MeetEveryWriteQuorumThatTheLostMemoryWasPartOf) {
   EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 1, false), 1);
 }
 
-// W=2 of three met a write at the removed member and one of the two that are left.
-TEST(FillSources, ListThatLostAMemberIsReadAsItWas) {
+// With N=3 and W=2, a write may be on the removed member and only one of the two remaining ones.
+TEST(FillSources, QuorumAccountsForARemovedMember) {
   EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 2, false), 2);
   EXPECT_EQ(resolve_quorum({}, {1, 2, 0}, 3, 2).overlapping_read, 2);
 }

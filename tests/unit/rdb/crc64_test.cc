@@ -12,7 +12,7 @@ TEST(Crc64Test, HasTheKnownSum) {
   EXPECT_EQ(crc64(0, ""), 0U);
 }
 
-TEST(Crc64Test, GoesOnWhereItWas) {
+TEST(Crc64Test, IsIncremental) {
   std::string text;
   for (int i = 0; i < 100; ++i) {
     text.push_back(static_cast<char>(i * 37));

@@ -18,7 +18,7 @@ namespace {
 
 constexpr size_t kPayloadFootBytes = 10;
 
-/// Hands a text out in pieces.
+/// Returns a read function that delivers `text` in chunks of at most `piece` bytes.
 FileReader::Read pieces(const std::string& text, size_t piece = SIZE_MAX) {
   return [&text, piece, at = size_t{0}](char* to, size_t size) mutable {
     const size_t step = std::min({size, piece, text.size() - at});
@@ -51,7 +51,7 @@ std::string ended(std::string file) {
   return file;
 }
 
-/// All samples as one file, with everything that stands between keys.
+/// Builds an RDB file with all samples and the metadata records that can appear between keys.
 std::string whole_file() {
   std::string file = "REDIS0011";
   FieldWriter fields(&file);
@@ -72,11 +72,12 @@ std::string whole_file() {
     fields.string(sample.name);
     file += sample.payload.substr(1, sample.payload.size() - 1 - kPayloadFootBytes);
   }
-  file += std::string("\xfe\x00\xfd\x01\x00\x00\x00\x00\xc0\x05\x01v", 12);  // key 5, until 1970
+  // key 5, expired in 1970
+  file += std::string("\xfe\x00\xfd\x01\x00\x00\x00\x00\xc0\x05\x01v", 12);
   return ended(file);
 }
 
-TEST(FileReaderTest, GivesEveryKeyAsDumpTellsIt) {
+TEST(FileReaderTest, EveryKeyMatchesItsDump) {
   const std::string file = whole_file();
   const auto all = samples();
   for (const size_t piece : {size_t{1}, size_t{7}, file.size()}) {
@@ -99,7 +100,7 @@ TEST(FileReaderTest, GivesEveryKeyAsDumpTellsIt) {
   }
 }
 
-TEST(FileReaderTest, LongValuesAreGoneThroughAndNotKept) {
+TEST(FileReaderTest, LongValuesAreSkipped) {
   const Read found = read(whole_file(), 100);
   EXPECT_EQ(found.last, FileReader::Next::kEnd);
   for (const FileKey& key : found.keys) {
@@ -107,29 +108,29 @@ TEST(FileReaderTest, LongValuesAreGoneThroughAndNotKept) {
   }
 }
 
-TEST(FileReaderTest, DamageIsToldWithItsPlace) {
+TEST(FileReaderTest, CorruptionIsReportedWithItsOffset) {
   const std::string file = whole_file();
   for (size_t size = 0; size < file.size(); size += 13) {
     const Read found = read(file.substr(0, size));
     ASSERT_EQ(found.last, FileReader::Next::kDamaged);
-    EXPECT_EQ(found.flaw, "the file ends too early, at byte " + std::to_string(size));
+    EXPECT_EQ(found.flaw, "unexpected end of file at byte " + std::to_string(size));
   }
   for (size_t i = 0; i < file.size(); i += 7) {
     std::string flipped = file;
     flipped[i] = static_cast<char>(flipped[i] ^ 0x10);
     EXPECT_EQ(read(flipped).last, FileReader::Next::kDamaged) << i;
   }
-  EXPECT_EQ(read("*3\r\n$3\r\nSET\r\n").flaw, "this is no RDB file, at byte 9");
+  EXPECT_EQ(read("*3\r\n$3\r\nSET\r\n").flaw, "not an RDB file: invalid header ending at byte 9");
   EXPECT_EQ(
       read(ended(std::string("REDIS0012\xfe\0\x63\x01"
                              "a",
                              14)))
           .flaw,
-      "a value of type 99 of RDB version 12, of which the end is not known, stands at byte 14");
+      "a value of type 99 of RDB version 12 is unsupported and cannot be skipped at byte 14");
 }
 
 TEST(FileReaderTest, FilesOfOtherVersions) {
-  // The first ones had no checksum, and one may be left out.
+  // Early RDB versions have no checksum, and later ones may set it to zero.
   const std::string key("\x00\x01k\x01v", 5);
   EXPECT_EQ(read("REDIS0003" + key + "\xff").last, FileReader::Next::kEnd);
   EXPECT_EQ(read("REDIS0009" + key + "\xff" + std::string(8, '\0')).last, FileReader::Next::kEnd);

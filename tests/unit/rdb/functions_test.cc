@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kBytesMax = size_t{1} << 20;
 
-/// What redis-server 7.0.15 answers for one library: it packs what is longer than 20 bytes.
+/// Returns Redis 7.0.15's FUNCTION DUMP of one library. Redis compresses strings over 20 bytes.
 std::string redis_payload() {
   return from_hex(
       "f5c3405a408e1f23216c7561206e616d653d6c69620a72656469732e72656769737465725f66750b"
@@ -22,7 +22,7 @@ std::string redis_payload() {
       "29e0113f0067e0163f0032203f0164290a00b9b44e3f9d432d5c");
 }
 
-TEST(RdbFunctions, TakesWhatRedisAnswers) {
+TEST(RdbFunctions, DecodesARedisPayload) {
   std::string error;
   const auto libraries = decode_functions(redis_payload(), kBytesMax, &error);
   ASSERT_TRUE(libraries) << error;
@@ -32,19 +32,19 @@ TEST(RdbFunctions, TakesWhatRedisAnswers) {
                             "redis.register_function('g', function(keys, args) return 2 end)"});
 }
 
-TEST(RdbFunctions, AnswersWhatItTakes) {
+TEST(RdbFunctions, RoundTrips) {
   const std::string large(100'000, 'x');
   const std::array<std::string_view, 3> libraries = {"one", large, "three"};
   std::string error;
   EXPECT_EQ(decode_functions(encode_functions(libraries), kBytesMax, &error),
             std::vector<std::string>(libraries.begin(), libraries.end()));
-  // As Redis where there is none.
+  // The payload without libraries matches Redis's.
   EXPECT_EQ(encode_functions({}), from_hex("0a005d9b5c400f7fa2da"));
   EXPECT_EQ(decode_functions(encode_functions({}), kBytesMax, &error), std::vector<std::string>{});
 }
 
-TEST(RdbFunctions, TakesThoseOfReleaseCandidates) {
-  // Of one library: its name, its engine, no description, its code.
+TEST(RdbFunctions, DecodesTheReleaseCandidateFormat) {
+  // The body holds one library: its name, its engine, no description, and its code.
   const std::string body = std::string("\xf6\x01") + "a" + "\x03" + "LUA" + std::string(1, '\0') +
                            "\x04" + "code" + std::string("\x0a\0", 2);
   std::string error;
@@ -64,7 +64,7 @@ TEST(RdbFunctions, RefusesWhatWasAltered) {
   EXPECT_FALSE(decode_functions(whole, 20, &error)) << "it unpacks to more";
 }
 
-// Two bytes of a payload would otherwise make a string each.
+// Without a limit, every two bytes of payload would allocate a string.
 TEST(RdbFunctions, ManyEmptyLibrariesAreRefused) {
   const std::vector<std::string_view> libraries(100'000);
   std::string error;

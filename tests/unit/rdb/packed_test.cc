@@ -41,7 +41,7 @@ TEST(ListpackTest, IsReadAsItWasWritten) {
   EXPECT_EQ(all_of<ListpackReader>(writer.finish()), items);
 }
 
-TEST(ListpackTest, IsRefusedWhereItIsCutOrHasMore) {
+TEST(ListpackTest, RejectsTruncatedOrTrailingBytes) {
   ListpackWriter writer;
   writer.add("some");
   writer.add(int64_t{70'000});
@@ -52,9 +52,9 @@ TEST(ListpackTest, IsRefusedWhereItIsCutOrHasMore) {
   EXPECT_EQ(all_of<ListpackReader>(whole + "x"), Items{"malformed"});
 }
 
-// No server writes these any more, since Redis 2.6.
+// Redis has not written zipmaps since version 2.6.
 TEST(ZipmapTest, GivesNamesAndValues) {
-  // a: 12, foo: b, with three bytes behind it that nobody uses.
+  // This encodes {a: 12, foo: b}, followed by three bytes of padding.
   const std::string small = from_hex("02 0161 02003132 03666f6f 010362 2e2e2e ff");
   EXPECT_EQ(all_of<ZipmapReader>(small), (Items{"a", "12", "foo", "b"}));
   const std::string value(300, 'v');

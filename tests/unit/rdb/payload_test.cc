@@ -17,7 +17,7 @@
 namespace kindred::rdb {
 namespace {
 
-/// What a decoded value holds, scores as text.
+/// Returns the items of a decoded value, with scores as text.
 Items items_of(const Contents& contents) {
   if (contents.type == kTypeString) {
     return {contents.unpacked.empty() ? std::string(contents.string) : contents.unpacked};
@@ -32,7 +32,7 @@ Items items_of(const Contents& contents) {
   return items;
 }
 
-/// Names and values that belong together, in the order of the names.
+/// Sorts items by name, keeping each value with its name. Lists and strings are unchanged.
 Items in_order(const std::string& type, const Items& items) {
   if (type == "list" || type == "string") {
     return items;
@@ -117,13 +117,13 @@ TEST(PayloadTest, EveryEncodingOfEveryVersionIsRead) {
     } else if (sample.name.ends_with(" emptied")) {
       EXPECT_TRUE(describe_stream(contents).starts_with("last 7-7 added "))
           << describe_stream(contents);
-    } else if (!sample.name.starts_with("6.")) {  // which tells fewer figures
+    } else if (!sample.name.starts_with("6.")) {  // Redis 6 dumps fewer stream counters.
       EXPECT_EQ(describe_stream(contents), kStream);
     }
   }
 }
 
-TEST(PayloadTest, WhatIsWrittenIsReadTheSame) {
+TEST(PayloadTest, RoundTrips) {
   for (const Sample& sample : samples()) {
     SCOPED_TRACE(sample.name);
     Contents before;
@@ -155,25 +155,26 @@ TEST(PayloadTest, ScoresOfTheFirstVersionsAreText) {
   const std::string scores = from_hex("03 04 0161 03312e35 0162 fe 0163 ff 0164 022d32");
   ASSERT_EQ(decode(sealed(scores, 1), &contents), Flaw::kNone);
   EXPECT_EQ(items_of(contents), (Items{"a", "1.5", "b", "inf", "c", "-inf", "d", "-2"}));
-  EXPECT_EQ(decode(sealed(from_hex("03 01 0161 fd")), &contents), Flaw::kMalformed);  // no number
+  // The score is NaN.
+  EXPECT_EQ(decode(sealed(from_hex("03 01 0161 fd")), &contents), Flaw::kMalformed);
 }
 
-TEST(PayloadTest, WhatIsNotKnownIsRefusedByName) {
+TEST(PayloadTest, UnknownEncodingsAreNamed) {
   Contents contents;
   for (const uint8_t type : {6, 7, 8, 22, 24, 25, 28, 99}) {
     const std::string payload = sealed(std::string(1, static_cast<char>(type)) + "xyz", 12);
     EXPECT_EQ(decode(payload, &contents), Flaw::kUnknownType);
     EXPECT_FALSE(refused_value(payload).empty());
   }
-  EXPECT_EQ(refused_value(sealed("\x07xyz")), "a value of a module");
-  EXPECT_EQ(refused_value(sealed("\x19xyz", 12)), "a hash whose fields have lifetimes");
-  EXPECT_EQ(refused_value(sealed("\x16xyz", 80)), "a hash whose fields have lifetimes");
+  EXPECT_EQ(refused_value(sealed("\x07xyz")), "a Redis module value");
+  EXPECT_EQ(refused_value(sealed("\x19xyz", 12)), "a hash with per-field TTLs");
+  EXPECT_EQ(refused_value(sealed("\x16xyz", 80)), "a hash with per-field TTLs");
   EXPECT_EQ(refused_value(sealed("\x63xyz", 12)), "a value of type 99 of RDB version 12");
 }
 
 TEST(PayloadTest, LimitsHoldHoweverSmallThePayloadIs) {
   Contents contents;
-  // A million bytes out of twelve thousand, and a length that nothing stands for.
+  // Test a declared length far beyond the data, and 12 KB that decompress to 1 MB.
   const std::string packed = "\x01zz" + std::string(2, '\0');
   EXPECT_EQ(decode(sealed(std::string("\0\xc3\x05\x80\x7f\xff\xff\xff", 8) + packed), &contents),
             Flaw::kMalformed);
@@ -184,7 +185,7 @@ TEST(PayloadTest, LimitsHoldHoweverSmallThePayloadIs) {
       EXPECT_EQ(decode(sample.payload, &contents, {.elements_max = 31}), Flaw::kNone);
     }
   }
-  // Counts of 2^60 and nothing behind them.
+  // Each payload declares 2^60 elements but contains none.
   for (const char type : {1, 2, 3, 4, 5, 14, 15, 18, 19, 21}) {
     const std::string value = std::string(1, type) + "\x81\x10" + std::string(7, '\0');
     EXPECT_EQ(decode(sealed(value), &contents), Flaw::kMalformed);
@@ -202,7 +203,7 @@ TEST(PayloadTest, DamagedBytesAreRefusedOrReadWithinLimits) {
       flipped[i] = static_cast<char>(flipped[i] ^ (1 << i % 8));
       EXPECT_FALSE(is_payload(flipped));
       EXPECT_FALSE(is_payload(sample.payload.substr(0, i)));
-      // With a good checksum nothing else stands in the way.
+      // The checksum is valid, so the corrupt bytes reach the decoder.
       static_cast<void>(decode(sealed(value.substr(0, i + 1)), &contents, limits));
       for (const int byte : {0, 1, 0x3f, 0x7f, 0x80, 0x81, 0xc3, 0xf0, 0xf4, 0xfe, 0xff}) {
         std::string altered = value;

@@ -7,9 +7,9 @@ namespace kindred::rdb {
 
 using Items = std::vector<std::string>;
 
-/// What a redis-server answered to DUMP (make_payloads.py).
+/// A DUMP payload recorded from redis-server by make_payloads.py.
 struct Sample {
-  std::string name;  // version and key
+  std::string name;  // The Redis version and the key name.
   std::string type;
   Items items;
   std::string payload;
@@ -17,7 +17,7 @@ struct Sample {
 
 std::vector<Sample> samples();
 
-/// Two digits a byte; spaces may part them.
+/// Decodes hexadecimal digits, ignoring spaces between bytes.
 std::string from_hex(const std::string& digits);
 
 }  // namespace kindred::rdb

@@ -10,7 +10,7 @@
 namespace kindred {
 namespace {
 
-TEST(BytesTest, WhatIsWrittenIsRead) {
+TEST(BytesTest, RoundTrips) {
   std::string bytes;
   ByteWriter writer(&bytes);
   writer.u8(200);
@@ -32,7 +32,7 @@ TEST(BytesTest, WhatIsWrittenIsRead) {
   EXPECT_TRUE(reader.complete());
 }
 
-TEST(BytesTest, VarintsOfEveryLengthComeBack) {
+TEST(BytesTest, VarintsOfEveryLengthRoundTrip) {
   for (unsigned shift = 0; shift < 64; ++shift) {
     for (const uint64_t value : {(uint64_t{1} << shift) - 1, uint64_t{1} << shift, ~uint64_t{0}}) {
       std::string bytes;
@@ -57,7 +57,7 @@ TEST(BytesTest, OnlyTheShortestVarintIsValid) {
   }
 }
 
-TEST(BytesTest, AFailureStays) {
+TEST(BytesTest, FailuresAreSticky) {
   ByteReader reader("\x02more");
   EXPECT_FALSE(reader.boolean());
   EXPECT_FALSE(reader.ok());
@@ -89,7 +89,7 @@ TEST(BytesTest, LengthsAndCountsAboveTheInputAreMalformed) {
   EXPECT_FALSE(over_limit.ok());
 }
 
-// Long inputs take another way where the processor allows it: stored sums must not depend on that.
+// Long inputs use a CPU-specific code path, which must produce the same checksums.
 TEST(HashTest, KnownSumsOfShortAndLongInputs) {
   EXPECT_EQ(hash64("foo"), 0xab6e5f64077e7d8aULL);
   EXPECT_EQ(hash64(std::string(1000, 'x')), 0xc0a4877b962cba82ULL);

@@ -47,7 +47,7 @@ TEST(KeyTest, ShortKeysCostTwelveBytesMore) {
   EXPECT_EQ(stored(make_key(std::string(254, 'k'), 256)).size(), 254 + kStoredKeyOverhead);
 }
 
-TEST(KeyTest, EveryLengthComesBackAndNoCutOrFlippedKeyDoes) {
+TEST(KeyTest, EveryLengthRoundTripsAndNoTruncatedOrFlippedKeyDoes) {
   RandomStates random(1);
   for (const size_t size : {0, 1, 8, 9, 100, 254, 255, 256, 1000}) {
     const std::string key = random.bytes(size);

@@ -14,7 +14,7 @@ namespace {
 
 class LargeRecordsTest : public testing::Test {
  protected:
-  /// A value as a client's request brings it.
+  /// Returns a large value allocated as the request parser would allocate it.
   static Value arrived(char filling) {
     const auto block = ByteBlock::make(kHeadRoomBytes + kLargeValueBytes);
     std::fill_n(block->data() + kHeadRoomBytes, kLargeValueBytes, filling);
@@ -62,7 +62,7 @@ TEST_F(LargeRecordsTest, ASecondRecordOfAValueLeavesTheFirstAsItIs) {
   EXPECT_TRUE(record == copied_record(key_, first));
 }
 
-// So is a proposal stored again with other votes, and so are a transaction's keys of one hash.
+// Two records with identical headers but different values must not be confused.
 TEST_F(LargeRecordsTest, OtherBytesUnderTheSameHeadAreAnotherRecord) {
   static_cast<void>(records_.encode(key_, written(arrived('a'), 64)));
   const State other = written(arrived('b'), 64);
@@ -70,7 +70,7 @@ TEST_F(LargeRecordsTest, OtherBytesUnderTheSameHeadAreAnotherRecord) {
   EXPECT_TRUE(records_.encode(key_, other) == copied_record(key_, other)) << "with both in hand";
 }
 
-TEST_F(LargeRecordsTest, WhatIsDamagedOrAnotherKeysIsRefused) {
+TEST_F(LargeRecordsTest, RejectsCorruptOrForeignRecords) {
   const State state = written(arrived('v'), 64);
   std::string damaged = copied_record(key_, state);
   damaged.back() = 'x';
@@ -83,7 +83,7 @@ TEST_F(LargeRecordsTest, WhatIsDamagedOrAnotherKeysIsRefused) {
   EXPECT_FALSE(records_.decode(key_, sound.substr(0, sound.size() - 1), &read));
 }
 
-TEST_F(LargeRecordsTest, AHintIsDeliveredAsWhatWasReadWithIt) {
+TEST_F(LargeRecordsTest, AHintIsDeliveredFromItsLoadedRecord) {
   State hint = written(arrived('v'), 64);
   EXPECT_EQ(record_without_round(key_, copied_record(key_, hint)).size(), 0U);
   hint.round = 32;
@@ -99,7 +99,7 @@ TEST_F(LargeRecordsTest, AHintIsDeliveredAsWhatWasReadWithIt) {
   EXPECT_TRUE(delivered.bytes() == copied_record(key_, read));
 }
 
-TEST_F(LargeRecordsTest, WhatIsSharedOutlivesTheTurn) {
+TEST_F(LargeRecordsTest, SharedDataOutlivesTheLoopIteration) {
   const Value kept = Value::kept(records_.encode(key_, written(arrived('v'), 64)));
   records_.clear();
   EXPECT_TRUE(has_right_checksum(key_, kept.bytes()));

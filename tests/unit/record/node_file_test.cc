@@ -57,7 +57,7 @@ std::string encode(const ClusterDocument& cluster) {
   return bytes;
 }
 
-// Sums bytes anew, for what only a faulty encoder would write.
+// Recomputes the checksum, to simulate the output of a faulty encoder.
 std::string summed(std::string bytes) {
   bytes.resize(bytes.size() - 8);
   const uint64_t sum = hash64(bytes);
@@ -65,7 +65,7 @@ std::string summed(std::string bytes) {
   return bytes;
 }
 
-TEST(NodeFileTest, AClusterComesBack) {
+TEST(NodeFileTest, AClusterRoundTrips) {
   for (const ClusterDocument& cluster : {small_cluster(), ClusterDocument{}}) {
     ClusterDocument decoded = small_cluster();
     ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
@@ -114,7 +114,7 @@ TEST(NodeFileTest, AClusterWrittenBeforeThereWereLayersIsRead) {
   EXPECT_EQ(decoded, cluster);
 }
 
-TEST(NodeFileTest, LayersOfTheRingComeBack) {
+TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
   ClusterDocument cluster = small_cluster();
   cluster.layers = {{"a*", 5, 2}};
   cluster.ring =
@@ -138,7 +138,7 @@ TEST(NodeFileTest, GoldenBytes) {
   EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "972f31fea738551c");
 }
 
-TEST(NodeFileTest, EveryFlippedBitAndEveryCutIsRefused) {
+TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
   const std::string bytes = encode(small_cluster());
   ClusterDocument decoded;
   for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
@@ -152,7 +152,7 @@ TEST(NodeFileTest, EveryFlippedBitAndEveryCutIsRefused) {
   }
 }
 
-TEST(NodeFileTest, TheNewVersionIsWrittenOnlyWhereItIsNeeded) {
+TEST(NodeFileTest, TheNewVersionIsWrittenOnlyIfItIsNeeded) {
   ClusterDocument cluster = small_cluster();
   EXPECT_EQ(encode(cluster)[8], 4);
   for (uint8_t number = 16; number-- > 0;) {
@@ -168,7 +168,7 @@ TEST(NodeFileTest, TheNewVersionIsWrittenOnlyWhereItIsNeeded) {
   EXPECT_TRUE(decoded == cluster);
 }
 
-TEST(NodeFileTest, WellSummedNonsenseIsRefused) {
+TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   const std::string bytes = encode(small_cluster());
   ClusterDocument decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);

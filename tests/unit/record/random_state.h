@@ -11,8 +11,7 @@
 
 namespace kindred::testing_record {
 
-/// Valid states from a seed, made as the store makes them: by writes on a few copies of one key,
-/// and merges of them.
+/// Generates valid states from a seed by writing to a few replicas of one key and merging them.
 class RandomStates {
  public:
   explicit RandomStates(uint64_t prng_seed) : prng_(prng_seed) {}

@@ -45,7 +45,7 @@ bool loads(const std::string& state_bytes) {
   return load_state(state_bytes, &state);
 }
 
-// The bytes of a state, for tests that spoil them: format, shape, then what the shape says.
+// Returns the encoded state without its checksum, for tests that corrupt it.
 std::string state_bytes(const State& state) {
   return encode(state).substr(kRecordChecksumBytes);
 }
@@ -79,9 +79,9 @@ TEST(RecordTest, GoldenBytes) {
             "746865726500");
 }
 
-TEST(RecordTest, RandomStatesComeBackAndEqualStatesAreEqualBytes) {
+TEST(RecordTest, RandomStatesRoundTripAndEqualStatesAreEqualBytes) {
   RandomStates random(7);
-  State decoded;  // used again, as by a shard
+  State decoded;  // The state is reused, as in a shard.
   std::string record;
   for (int i = 0; i < 5000; ++i) {
     const State a = random.next();
@@ -95,7 +95,7 @@ TEST(RecordTest, RandomStatesComeBackAndEqualStatesAreEqualBytes) {
   }
 }
 
-TEST(RecordTest, ManyEntriesDotsAndSiblingsComeBack) {
+TEST(RecordTest, ManyEntriesDotsAndSiblingsRoundTrip) {
   RandomStates random(8);
   for (const uint64_t actor_count : {6, 7, 8, 14, 15, 16, 17, 150}) {
     State state;
@@ -115,7 +115,7 @@ TEST(RecordTest, ManyEntriesDotsAndSiblingsComeBack) {
   }
 }
 
-TEST(RecordTest, AFloorOutsideTheContextComesBack) {
+TEST(RecordTest, AFloorOutsideTheContextRoundTrips) {
   State state = register_state("x");
   state.floor = {kStamp + 1, 77};
   state.siblings[0].is_register = false;
@@ -125,7 +125,7 @@ TEST(RecordTest, AFloorOutsideTheContextComesBack) {
   EXPECT_EQ(decoded, state);
 }
 
-TEST(RecordTest, EveryFlippedBitAndEveryCutIsRefused) {
+TEST(RecordTest, EveryFlippedBitAndEveryTruncationIsRefused) {
   RandomStates random(9);
   for (int i = 0; i < 200; ++i) {
     const std::string record = encode(random.next());
@@ -149,7 +149,7 @@ TEST(RecordTest, ARecordIsBoundToItsKey) {
   EXPECT_FALSE(decode_record(make_key("cart:18", 256), encode(register_state("x")), &decoded));
 }
 
-TEST(RecordTest, RegistersOfUpToSixEntriesAndMoreComeBackAlike) {
+TEST(RecordTest, RegistersOfUpToSixEntriesAndMoreRoundTripAlike) {
   for (uint64_t entries = 1; entries <= 8; ++entries) {
     for (uint64_t writer = 1; writer <= entries; ++writer) {
       State state;
@@ -166,7 +166,7 @@ TEST(RecordTest, RegistersOfUpToSixEntriesAndMoreComeBackAlike) {
   }
 }
 
-TEST(RecordTest, SpoiledRegistersAreRefused) {
+TEST(RecordTest, CorruptRegistersAreRefused) {
   State state;
   state.context.raise(5, kStamp);
   const NewVersion version = version_of({kStamp + 1, 9}, "v");
@@ -200,9 +200,9 @@ TEST(RecordTest, LongerRecordsAreRefused) {
   EXPECT_FALSE(loads(tombstone + '\0'));
 }
 
-// What the checksum does not tell: bytes that were well summed but that no encoder writes.
+// Covers input that has a valid checksum but that no encoder would write.
 
-TEST(StateBytesTest, SpoiltStatesNeverLoadAsAnotherEncodingOfAState) {
+TEST(StateBytesTest, CorruptStatesNeverLoadAsAnotherEncodingOfAState) {
   RandomStates random(10);
   uint64_t loaded = 0;
   for (int i = 0; i < 3000; ++i) {
@@ -221,7 +221,7 @@ TEST(StateBytesTest, SpoiltStatesNeverLoadAsAnotherEncodingOfAState) {
       }
     }
   }
-  EXPECT_GT(loaded, 1000U);  // flips inside actors, stamps and values are other states
+  EXPECT_GT(loaded, 1000U);  // Flips in actors, timestamps and values yield valid states.
 }
 
 TEST(StateBytesTest, UnknownFormatsAndEmptyContextsAreRefused) {
@@ -292,7 +292,7 @@ TEST(StateBytesDeathTest, ASiblingOutsideTheContextEndsTheProcess) {
   EXPECT_DEATH((void)encode(state), "context covers every sibling");
 }
 
-// What is shared must be what would have been copied.
+// The zero-copy encoder must produce the same bytes as the copying encoder.
 TEST(LargeRecord, HasTheSameBytes) {
   RandomStates random(11);
   for (int i = 0; i < 300; ++i) {
@@ -304,7 +304,7 @@ TEST(LargeRecord, HasTheSameBytes) {
     if (state.siblings.empty()) {
       continue;
     }
-    // The same where the record is made around the last value.
+    // The bytes also match if the record is built in the last value's memory block.
     State around = state;
     Value& last = around.siblings.back().value;
     const auto block = ByteBlock::make(static_cast<uint32_t>(kHeadRoomBytes + last.size()));

@@ -28,7 +28,7 @@ SavedCopy small_copy() {
   return copy;
 }
 
-TEST(SavedCopy, ComesBackAsItWas) {
+TEST(SavedCopy, RoundTrips) {
   for (const SavedCopy& copy : {small_copy(), SavedCopy()}) {
     std::string bytes;
     encode_saved_copy(kId, 9, copy, &bytes);
@@ -75,7 +75,7 @@ TEST(SavedCopy, AnyDamageIsNoticed) {
   }
 }
 
-// A checksum that holds says that it is as it was written, not that it was right.
+// A valid checksum does not prove that the contents are consistent.
 TEST(SavedCopy, NumbersThatContradictEachOtherAreRefused) {
   const auto is_taken = [](void (*change)(SavedCopy&)) {
     SavedCopy copy = small_copy();

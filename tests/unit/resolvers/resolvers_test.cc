@@ -41,7 +41,7 @@ TEST(UnionTest, AnEmptyValueAddsNothing) {
   EXPECT_EQ(resolve("union", {"", ""}), "");
 }
 
-TEST(UnionTest, AllElseIsASetOfLines) {
+TEST(UnionTest, OtherValuesMergeAsSetsOfLines) {
   EXPECT_EQ(resolve("union", {"b\na\n", "c\na\n"}), "a\nb\nc\n");
   EXPECT_EQ(resolve("union", {"b", "a"}), "a\nb");
   EXPECT_EQ(resolve("union", {"[1]", "{\"a\":1}"}), "[1]\n{\"a\":1}");

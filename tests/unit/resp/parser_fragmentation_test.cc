@@ -7,7 +7,7 @@
 
 #include "tests/unit/resp/parser_harness.h"
 
-// The same bytes give the same requests and the same end however the network cuts them.
+// The parser must return the same requests and final status however its input is fragmented.
 
 namespace kindred {
 namespace {
@@ -52,7 +52,7 @@ std::vector<size_t> every_byte(size_t size) {
   return cuts;
 }
 
-TEST(RequestParserFragmentation, EveryPairOfCuts) {
+TEST(RequestParserFragmentation, EveryPairOfSplitPoints) {
   const RequestLimits limits;
   for (const std::string& bytes : pipelines()) {
     const Parsed whole = parse_with(bytes, {}, limits);
@@ -67,7 +67,7 @@ TEST(RequestParserFragmentation, EveryPairOfCuts) {
   }
 }
 
-TEST(RequestParserFragmentation, RandomCutsOfLongRequests) {
+TEST(RequestParserFragmentation, RandomSplitsOfLongRequests) {
   const unsigned prng_seed = 20260101;
   std::mt19937 random(prng_seed);
   std::string bytes;
@@ -89,8 +89,8 @@ TEST(RequestParserFragmentation, RandomCutsOfLongRequests) {
   }
 }
 
-// A small query buffer limit and the limits before AUTH meet every other way for a request to end.
-TEST(RequestParserFragmentation, LimitsDoNotDependOnCuts) {
+// Combines small query buffer limits and the pre-AUTH limits with each sample pipeline.
+TEST(RequestParserFragmentation, LimitsIgnoreFragmentation) {
   for (size_t limit = 1; limit < 40; ++limit) {
     RequestLimits limits;
     limits.query_buffer_limit = limit;

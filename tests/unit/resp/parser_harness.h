@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-// All that came out of a parser, in order.
+// The requests that a parser returned, in order, and its final status.
 struct Parsed {
   std::vector<std::vector<std::string>> requests;
   ParseStatus status = ParseStatus::kNeedMore;
@@ -37,7 +37,7 @@ inline void drain(RequestParser& parser, Parsed& outcome) {
   outcome.error = parser.error_text();
 }
 
-// Feeds `bytes` in pieces that end at the given offsets (ascending), and at the end.
+// Feeds `bytes` to the parser, split at the ascending offsets in `cuts`.
 inline Parsed parse_cut(RequestParser& parser, std::string_view bytes,
                         const std::vector<size_t>& cuts) {
   Parsed outcome;

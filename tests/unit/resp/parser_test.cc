@@ -47,7 +47,7 @@ TEST(RequestParser, ReadsAPipelineOutOfOneRead) {
                                             ElementsAre("GET", "key")));
 }
 
-TEST(RequestParser, TakesArgumentsOfAnyBytesAndOfNone) {
+TEST(RequestParser, AcceptsBinaryAndEmptyArguments) {
   const Parsed outcome = parse(multibulk({"SET", "a\r\n\0*$"s, ""}));
   EXPECT_THAT(outcome.requests, ElementsAre(ElementsAre("SET", "a\r\n\0*$"s, "")));
 }
@@ -158,7 +158,7 @@ TEST(RequestParser, LimitsClientsBeforeAuthentication) {
               SizeIs(1));
 }
 
-TEST(RequestParser, TheLimitsGoWithAuthenticationInTheMiddleOfAPipeline) {
+TEST(RequestParser, AuthenticationLiftsLimitsMidPipeline) {
   const RequestLimits limits;
   RequestParser parser(limits);
   parser.set_authenticated(false);
@@ -234,7 +234,7 @@ TEST(RequestParser, AnAnnouncedBulkIsNotAllocatedBeforeItArrives) {
   EXPECT_LT(relocations, 10U);
 }
 
-TEST(RequestParser, LargeArgumentsComeWholeHoweverTheyAreCut) {
+TEST(RequestParser, LargeArgumentsSurviveAnyFragmentation) {
   const std::string first(kLargeValueBytes, 'a');
   const std::string second(3 * kLargeValueBytes + 1, 'b');
   const std::string key(5000, 'k');

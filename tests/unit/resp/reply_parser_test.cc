@@ -26,7 +26,7 @@ std::vector<Reply> read_all(std::string_view bytes, size_t piece) {
   return replies;
 }
 
-TEST(ReplyParser, ReadsEveryTypeHoweverItIsCut) {
+TEST(ReplyParser, ReadsEveryTypeUnderFragmentation) {
   const std::string bytes = kEverything;
   for (size_t piece = 1; piece <= bytes.size(); ++piece) {
     const std::vector<Reply> replies = read_all(bytes, piece);

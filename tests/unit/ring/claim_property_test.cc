@@ -13,8 +13,8 @@
 #include "replication/ring/claim.h"
 #include "tests/unit/ring/fewest_moves.h"
 
-// Random clusters that grow and shrink; each ring is judged by rules written apart from the
-// claim's own arithmetic. KINDRED_CLAIM_CLUSTERS sets how many clusters are made.
+// Grows and shrinks random clusters, and checks each ring against rules implemented independently
+// of the claim algorithm. KINDRED_CLAIM_CLUSTERS sets the number of clusters.
 namespace kindred {
 namespace {
 
@@ -31,7 +31,7 @@ struct Tally {
   std::uint64_t first_errors_of_one_or_more = 0;
 };
 
-// The ideal loads by bisection over the level, in floating point: water poured over weights.
+// Computes each node's ideal load by weighted water-filling, using floating-point bisection.
 class Ideal {
  public:
   Ideal(const std::vector<ClaimMember>& members, std::uint32_t partitions, std::uint32_t copies)
@@ -111,7 +111,7 @@ void check_lists(const Ring& ring, const std::vector<ClaimMember>& members, Coun
     for (const NodeId node : list) {
       ASSERT_TRUE(zone_of.count(node) == 1 && nodes.insert(node).second);
       seen.insert(zone_of[node]);
-      // No zone comes twice before all have come.
+      // No zone repeats until every zone has been used.
       ASSERT_EQ(seen.size(), std::min(nodes.size(), zones.size()));
       ++counts.copies[node];
     }
@@ -224,7 +224,7 @@ void check_ring(const Ring* previous, Cluster& cluster, Ring& ring, Tally& tally
   }
 }
 
-// The judge of moves finds what is to be saved in a ring that is balanced and no more.
+// The checker must detect avoidable transfers in a ring that is merely balanced.
 TEST(BalancedClaimProperty, ARingThatForgetsThePreviousOneMovesTooMuch) {
   const BalancedClaim claim;
   for (std::uint64_t prng_seed = 1; prng_seed <= 20; ++prng_seed) {
@@ -263,8 +263,8 @@ TEST(BalancedClaimProperty, RandomClustersThatChange) {
               tally.clusters, tally.largest, tally.rings, tally.changes, tally.moved);
   std::printf("share error %.3f, first place error %.3f (%lu of one or more)\n",
               tally.worst_share_error, tally.worst_first_error, tally.first_errors_of_one_or_more);
-  // Where copies are rounded and weights lie far apart, the chosen holders may leave a first place
-  // more than one from its ideal; that has to stay an exception.
+  // With rounding and very uneven weights, the number of preference lists that a node heads can
+  // miss its ideal by one or more. This must remain rare.
   EXPECT_LE(tally.first_errors_of_one_or_more, 1 + tally.rings / 2'000);
 }
 

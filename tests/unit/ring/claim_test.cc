@@ -56,7 +56,7 @@ TEST(BalancedClaim, AnUnchangedClusterKeepsItsRing) {
   EXPECT_EQ(claim.place(&ring, members, {64, 3}), ring);
 }
 
-TEST(BalancedClaim, FirstPlacesOfALeaverGoToThoseWhoHaveTheData) {
+TEST(BalancedClaim, ExistingReplicasSucceedALeavingFirstReplica) {
   const BalancedClaim claim;
   const Ring before = claim.place(nullptr, same_weight(6), {60, 3});
   const Ring after = claim.place(&before, same_weight(5), {60, 3});
@@ -89,7 +89,7 @@ TEST(BalancedClaim, AFailedNodesLoadSpreadsOverTheOthers) {
   }
 }
 
-// The rings that a claim may choose from, all of them, on clusters small enough to list them.
+// Enumerates every ring that a claim may choose. This is feasible only for small clusters.
 class AllRings {
  public:
   AllRings(const Ring& previous, const std::vector<ClaimMember>& members, PlacementParams params)

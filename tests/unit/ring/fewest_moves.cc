@@ -10,10 +10,10 @@
 namespace kindred::ring_test {
 namespace {
 
-// A copy that goes from one node to another is a path from the one to the other, through the
-// partition and, where it changes zones, out of the one and into the other. What a node may gain or
-// lose on balance, its share allowing, goes through the rest. A cycle then is an exchange after
-// which all bounds still hold, and its cost the transfers that it adds.
+// A graph of possible replica moves. A move is a path between two nodes through the partition and,
+// if the zone changes, through both zones. Net gains and losses that a node's share allows pass
+// through one extra vertex. A cycle is therefore an exchange that preserves all bounds, and its
+// cost is the number of transfers that it adds.
 class Exchanges {
  public:
   Exchanges(const Ring& previous, const Ring& ring, std::span<const ClaimMember> members,
@@ -41,8 +41,7 @@ class Exchanges {
     }
   }
 
-  // Distances from everywhere settle unless a cycle costs less than nothing. A path that visits no
-  // node twice saves at most one transfer a node.
+  // Detects a negative cycle with Bellman-Ford. A simple path saves at most one transfer per node.
   bool has_saving() const {
     std::vector<std::int64_t> distance(vertex_count_, 0);
     const auto least = -static_cast<std::int64_t>(members_.size()) - 1;
@@ -85,8 +84,7 @@ class Exchanges {
       }
     }
     for (std::size_t zone = 0; zone < zone_count; ++zone) {
-      // As DESIGN has it, in words of its own: all zones where copies suffice, one copy a zone
-      // where zones do.
+      // With enough zones, each holds at most one replica. Otherwise each holds at least one.
       const bool zones_suffice = zone_count >= ring_.copies();
       const std::size_t least = zones_suffice ? 0 : 1;
       const std::size_t most =
@@ -103,8 +101,8 @@ class Exchanges {
   const Ring& previous_;
   const Ring& ring_;
   std::span<const ClaimMember> members_;
-  std::vector<std::size_t> zone_of_;     // beside members_
-  std::vector<std::size_t> zone_sizes_;  // by zone
+  std::vector<std::size_t> zone_of_;  // The zone index of each entry in `members_`.
+  std::vector<std::size_t> zone_sizes_;  // The number of members in each zone.
   std::size_t vertex_count_;
   std::vector<Arc> arcs_;
 };

@@ -7,10 +7,10 @@
 
 namespace kindred::ring_test {
 
-/// Whether no ring with the same bounds transfers fewer copies from `previous` than `ring` does:
-/// proven by the absence of a chain of exchanges that would save a transfer, so apart from the way
-/// in which the claim searches. `shares` stand beside `members` and bound each one's copies; all
-/// members have a weight.
+/// Returns true if no ring within the same bounds transfers fewer replicas from `previous` than
+/// `ring` does. The check looks for a cycle of exchanges that saves a transfer, independently of
+/// the claim algorithm. `shares[i]` bounds the replica count of `members[i]`. All weights must be
+/// positive.
 bool moves_fewest(const Ring& previous, const Ring& ring, std::span<const ClaimMember> members,
                   std::span<const ShareRange> shares);
 

@@ -39,11 +39,11 @@ TEST(Ring, HashFollowsEquality) {
     EXPECT_NE(other, ring);
     EXPECT_NE(ring_hash(other), ring_hash(ring));
   }
-  // Fixed for good: members of different builds compare it.
+  // This hash must never change, because nodes of different versions compare it.
   EXPECT_EQ(ring_hash(ring), 7588138564239186331u);
 }
 
-TEST(Ring, CountsCopiesToTransfer) {
+TEST(Ring, CountsReplicasToTransfer) {
   const Ring from = *Ring::make(2, 2, 2, {1, 2, 2, 3});
   EXPECT_EQ(copies_to_transfer(from, *Ring::make(2, 2, 2, {2, 1, 3, 2})), 0u);
   EXPECT_EQ(copies_to_transfer(from, *Ring::make(2, 3, 3, {2, 1, 4, 3, 2, 1})), 2u);

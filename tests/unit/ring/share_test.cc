@@ -42,7 +42,7 @@ TEST(Share, EveryZoneHoldsEveryPartitionWhenZonesAreFew) {
   expect_shares(copy_shares(members, 16, 3), {{10, 11}, {10, 11}, {10, 11}, {16, 16}});
 }
 
-TEST(Share, FirstPlacesFollowWeightAlone) {
+TEST(Share, FirstPositionsFollowWeightAlone) {
   const std::vector<ClaimMember> members{{1, 9, "a"}, {2, 3, "a"}, {3, 4, "b"}};
   expect_shares(first_place_shares(members, 16), {{9, 9}, {3, 3}, {4, 4}});
 }
@@ -52,7 +52,8 @@ TEST(Share, LargestInputsDoNotOverflow) {
   for (NodeId id = 0; id < 5000; ++id) {
     members.push_back({id, kWeightMax, id % 2 == 0 ? "a" : std::to_string(id)});
   }
-  // Zone a gets one copy a partition: 16384 / 2500 = 6.55. The others share 63: 412.88.
+  // Zone a gets one replica of each partition, or 16384 / 2500 = 6.55 per node. The other nodes
+  // share 63 replicas of each partition, or 412.88 per node.
   const auto shares = copy_shares(members, kSlotCount, 64);
   for (std::size_t i = 0; i < members.size(); ++i) {
     ASSERT_EQ(shares[i].low, i % 2 == 0 ? 6u : 412u);

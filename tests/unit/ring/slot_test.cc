@@ -8,7 +8,7 @@
 namespace kindred {
 namespace {
 
-// The definition, bit by bit.
+// A bitwise reference implementation of the Redis Cluster slot function.
 std::uint32_t slot_by_definition(std::string_view key) {
   const auto open = key.find('{');
   if (open != std::string_view::npos) {

@@ -110,7 +110,7 @@ TEST_P(TokenPlacement, WeightIsANumberOfTokens) {
   EXPECT_NEAR(counts[2 * 7919], kSlotCount / 12, kSlotCount / 60);
 }
 
-// By hand: the keys of (predecessor, token] are the token's, and the walk goes on clockwise.
+// A token owns the keys in (predecessor, token], and the preference list continues clockwise.
 TEST(TokenRing, APreferenceListIsAWalkFromTheToken) {
   const TokenRing tokens(nodes(3), 2);
   ASSERT_EQ(tokens.token_count(), 6u);
@@ -132,7 +132,7 @@ TEST(TokenRing, APreferenceListIsAWalkFromTheToken) {
   }
 }
 
-// What rounding costs: each range's width is off by less than one slot.
+// Rounding changes the width of each range by less than one slot.
 TEST(TokenRanges, RoundingMovesEachTokenByHalfASlotAtMost) {
   const auto members = nodes(30);
   const TokenRing tokens(members, 16);

@@ -23,7 +23,7 @@ TEST(RingWalk, FollowsTheRingWithinAZone) {
   EXPECT_THAT(ring_walk(ring, members, 2), ElementsAre(2, 3, 4));
 }
 
-TEST(RingWalk, TakesTheZoneWithFewestPlacesFirst) {
+TEST(RingWalk, TakesTheZoneWithFewestPositionsFirst) {
   const Ring ring = *Ring::make(2, 2, 2, {1, 2, 3, 4});
   const std::vector<ClaimMember> members{
       {1, 1, "a"}, {2, 1, "b"}, {3, 1, "a"}, {4, 1, "b"}, {5, 1, "c"}};
@@ -36,7 +36,7 @@ TEST(RingWalk, NamesEveryOtherMemberOnceWhateverTheOrderOfMembers) {
   for (NodeId id = 1; id <= 40; ++id) {
     members.push_back({id, 1, std::string(1, static_cast<char>('a' + id % 5))});
   }
-  // Fewer copies than nodes, so that some stand in without holding anything.
+  // There are fewer replicas than nodes, so some nodes are only fallbacks.
   const Ring ring = BalancedClaim().place(nullptr, members, {16, 2});
   for (PartitionIndex partition = 0; partition < 16; ++partition) {
     const auto walk = ring_walk(ring, members, partition);

@@ -27,7 +27,7 @@ class AdminServerTest : public testing::Test {
     setup_.ask = [](AdminPage, const AdminServer::Respond& respond) { respond(health_page()); };
   }
 
-  /// All that the server says to `request` until it closes the connection.
+  /// Sends `request` and returns everything that the server writes before it disconnects.
   std::string exchange(const std::string& request) {
     std::string error;
     server_ = AdminServer::open(loop_, setup_, &error);
@@ -91,12 +91,12 @@ TEST_F(AdminServerTest, WrongPasswordsTakeTime) {
       StartsWith("HTTP/1.1 200 "));
 }
 
-TEST_F(AdminServerTest, StrangersAreSentAway) {
+TEST_F(AdminServerTest, UnauthorizedClientsAreRejected) {
   is_stranger_ = true;
   EXPECT_THAT(exchange(""), StartsWith("HTTP/1.1 403 "));
 }
 
-// Such as when the node stops: there is nobody left to answer.
+// A response can become ready after its connection is gone, for example during shutdown.
 TEST_F(AdminServerTest, AnswersThatComeTooLateAreDropped) {
   AdminServer::Respond late;
   setup_.ask = [&](AdminPage, const AdminServer::Respond& respond) {
@@ -112,7 +112,7 @@ TEST_F(AdminServerTest, AnswersThatComeTooLateAreDropped) {
   loop_.run();
   server_.reset();
   late(health_page());
-  // The socket is closed in a turn of the loop.
+  // Closing the socket takes one event loop iteration.
   stop_.wake();
   loop_.run();
   client.join();

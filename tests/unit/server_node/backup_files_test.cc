@@ -13,7 +13,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Its checkpoint is one file, or a failure.
+/// An engine whose checkpoint writes one file or returns the given error.
 class FakeEngine final : public plugins::Engine {
  public:
   explicit FakeEngine(plugins::Status status = {}) : status_(std::move(status)) {}
@@ -73,7 +73,7 @@ class BackupFilesTest : public testing::Test {
   std::vector<std::unique_ptr<plugins::Engine>> engines_;
 };
 
-TEST_F(BackupFilesTest, WhatWasBackedUpIsRestoredOnce) {
+TEST_F(BackupFilesTest, ABackupIsRestoredOnce) {
   EXPECT_EQ(back_up("monday"), "");
   EXPECT_EQ(back_up("monday"), "there is a backup '" + base_ + "/node/backups/monday' already");
   const std::string backup = base_ + "/node/backups/monday";
@@ -109,12 +109,12 @@ TEST_F(BackupFilesTest, ADirectoryInUseIsLeftAlone) {
   EXPECT_EQ(content(base_ + "/node/node"), "mine");
 }
 
-TEST_F(BackupFilesTest, WhatIsNoBackupOfTheEngineIsRefused) {
+TEST_F(BackupFilesTest, InvalidBackupsAreRejected) {
   EXPECT_EQ(back_up("monday"), "");
   const std::string backup = base_ + "/node/backups/monday";
   EXPECT_NE(restore_backup(backup, base_ + "/fresh", "other").find("another storage engine"),
             std::string::npos);
-  EXPECT_NE(restore_backup(base_, base_ + "/fresh", "fake").find("is no backup"),
+  EXPECT_NE(restore_backup(base_, base_ + "/fresh", "fake").find("is not a complete backup"),
             std::string::npos);
   EXPECT_FALSE(fs::exists(base_ + "/fresh/node"));
 }
@@ -145,7 +145,7 @@ TEST_F(BackupFilesTest, AFailureLeavesNothing) {
   EXPECT_TRUE(fs::is_empty(base_ + "/node/backups"));
 }
 
-TEST_F(BackupFilesTest, OnlyTheOneThatIsKeptStays) {
+TEST_F(BackupFilesTest, OnlyTheRetainedBackupRemains) {
   EXPECT_EQ(back_up("monday"), "");
   EXPECT_EQ(back_up("tuesday"), "");
   fs::create_directory(base_ + "/node/backups/cut-short.part");

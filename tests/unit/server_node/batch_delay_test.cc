@@ -9,7 +9,8 @@ namespace {
 
 class BatchDelayTest : public testing::Test {
  protected:
-  /// So many clients send a request in one turn. Whether the worker waits then.
+  /// Simulates requests from `clients` clients in one loop iteration. Returns whether the worker
+  /// then waits for more.
   bool turn(size_t clients, uint64_t delay_us_max = 500) {
     for (size_t i = 0; i < clients; ++i) {
       delay_.note_read(clients_[i], now_us_);
@@ -50,7 +51,7 @@ TEST_F(BatchDelayTest, FewClientsNeverWait) {
   EXPECT_FALSE(turn(1));
 }
 
-TEST_F(BatchDelayTest, NorDoManyThatComeOneAfterTheOther) {
+TEST_F(BatchDelayTest, SequentialClientsNeverWait) {
   for (BatchDelay::Client& client : clients_) {
     delay_.note_read(client, now_us_ += BatchDelay::kPeriodUs / 40);
     EXPECT_FALSE(delay_.waits_for_more(now_us_, 500));

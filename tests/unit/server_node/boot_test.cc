@@ -37,13 +37,13 @@ TEST(Boot, ACrashOfTheMachineKeepsWhatWasSynced) {
   EXPECT_FALSE(copies_need_filling(situation(false, "before", kGroup)));
 }
 
-TEST(Boot, AMachineThatDoesNotTellMayHaveCrashed) {
+TEST(Boot, AnUnknownBootIdCountsAsACrash) {
   BootSituation unknown = situation(false, "", kAsync);
   unknown.machine_boot_id = "";
   EXPECT_TRUE(copies_need_filling(unknown));
 }
 
-TEST(Boot, WithoutDataOrWordOfItCopiesAreFilled) {
+TEST(Boot, MissingDataOrBootRecordForcesBootstrap) {
   BootSituation volatile_engine = situation(true, "now", kGroup);
   volatile_engine.engine_persistent = false;
   EXPECT_TRUE(copies_need_filling(volatile_engine));
@@ -74,7 +74,7 @@ TEST(Boot, AnEngineKeepsAsMuchOfTheDurabilityAsItCan) {
   EXPECT_EQ(effective_durability(kGroup, remote), kAsync);
 }
 
-TEST(Boot, RecordsSurviveTheirText) {
+TEST(Boot, RecordsRoundTrip) {
   for (const bool clean : {false, true}) {
     for (const auto durability : {kNone, kAsync, kGroup}) {
       const BootRecord record{clean, "d7-43", durability, "rocksdb"};

@@ -5,7 +5,7 @@
 namespace kindred {
 namespace {
 
-TEST(GossipCount, TellsSumsAndTheRateOfTheLastWholeSpan) {
+TEST(GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
   GossipCount count;
   uint64_t now_us = 1'000'000;
   count.sample(now_us);

@@ -5,7 +5,7 @@
 #include <map>
 #include <optional>
 
-// DBSIZE over several nodes: which are asked, and what becomes of those that say nothing.
+// Tests which nodes DBSIZE queries and how it handles unresponsive ones.
 
 namespace kindred {
 namespace {
@@ -55,7 +55,7 @@ class KeyCountsTest : public testing::Test {
   KeyCounts counts_{ports_};
 };
 
-TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstOwner) {
+TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstReplica) {
   begin();
   ASSERT_EQ(ports_.asked.size(), 2U);
   EXPECT_EQ(ports_.asked[0].holder, 1U);
@@ -68,7 +68,7 @@ TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstOwner) {
   EXPECT_TRUE(counts_.idle());
 }
 
-TEST_F(KeyCountsTest, ASilentNodesPartitionsAreCountedElsewhereAndItsLateAnswerIsNot) {
+TEST_F(KeyCountsTest, AnUnresponsiveNodeIsReplacedAndItsLateReplyIgnored) {
   begin();
   counts_.answered(ports_.asked[1].question, 5);
   counts_.tick(kPatienceUs - 1);
@@ -91,7 +91,7 @@ TEST_F(KeyCountsTest, ANodeThatGoesDownIsGivenUpAtOnce) {
   EXPECT_EQ(ports_.asked[2].partitions, (std::vector<uint16_t>{2}));
 }
 
-TEST_F(KeyCountsTest, ASlowNodeIsWaitedForWhereThereIsNoOther) {
+TEST_F(KeyCountsTest, ASlowNodeIsWaitedForIfThereIsNoOther) {
   ports_.owners[2] = {2};
   begin();
   counts_.answered(ports_.asked[0].question, 10);
@@ -109,7 +109,7 @@ TEST_F(KeyCountsTest, ALostNodeWithoutAnotherIsAnErrorAtOnce) {
   EXPECT_EQ(ports_.error, "NOREPLICAS read needs R=1 replicas, up=0");
 }
 
-TEST_F(KeyCountsTest, WhatNobodyTellsInTimeIsAnError) {
+TEST_F(KeyCountsTest, ATimeoutIsAnError) {
   begin();
   counts_.answered(ports_.asked[0].question, 10);
   counts_.tick(kPatienceUs);
@@ -120,7 +120,7 @@ TEST_F(KeyCountsTest, WhatNobodyTellsInTimeIsAnError) {
   EXPECT_TRUE(counts_.idle());
 }
 
-TEST_F(KeyCountsTest, APartitionWithoutOwnersInReachIsAnErrorAtOnce) {
+TEST_F(KeyCountsTest, AnUnreachablePartitionFailsImmediately) {
   ports_.down = {2, 3};
   begin();
   EXPECT_EQ(ports_.error, "NOREPLICAS read needs R=1 replicas, up=0");

@@ -41,7 +41,7 @@ TEST(LargePaceTest, TheDiskHasTheRateForItselfUnlessSomethingSmallerWaitsForIt) 
   EXPECT_TRUE(pace.is_disk_moving(kLaterUs));
 }
 
-TEST(TransfersTest, OthersAreToldOfAKeyAtOnceAndThenNowAndThen) {
+TEST(TransfersTest, KeysAreAnnouncedImmediatelyThenPeriodically) {
   Transfers transfers;
   EXPECT_TRUE(transfers.key_moved(7, kLaterUs));
   EXPECT_FALSE(transfers.key_moved(7, kLaterUs + 1));

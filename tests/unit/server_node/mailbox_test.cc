@@ -10,7 +10,7 @@
 namespace kindred {
 namespace {
 
-TEST(Mailbox, OneWakeServesAllThatComeUntilTaken) {
+TEST(Mailbox, WakeUpsAreCoalesced) {
   int wakes = 0;
   Mailbox<std::string> box([&] { ++wakes; });
   std::vector<std::string> batch;

@@ -32,7 +32,7 @@ TEST_F(NodeDirectoryTest, FilesAreReplacedWhole) {
   EXPECT_FALSE(std::filesystem::exists(directory->path_of("file.new")));
 }
 
-TEST_F(NodeDirectoryTest, OneProcessADirectory) {
+TEST_F(NodeDirectoryTest, OneProcessPerDirectory) {
   std::string error;
   auto first = NodeDirectory::open(base_ + "/d", &error);
   ASSERT_NE(first, nullptr) << error;
@@ -45,7 +45,7 @@ TEST_F(NodeDirectoryTest, OneProcessADirectory) {
 TEST_F(NodeDirectoryTest, AMissingParentIsAnError) {
   std::string error;
   EXPECT_EQ(NodeDirectory::open(base_ + "/no/d", &error), nullptr);
-  EXPECT_EQ(error, "can't make the directory '" + base_ + "/no/d': No such file or directory");
+  EXPECT_EQ(error, "can't create the directory '" + base_ + "/no/d': No such file or directory");
 }
 
 }  // namespace

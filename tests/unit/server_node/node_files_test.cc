@@ -49,20 +49,20 @@ TEST_F(NodeFilesTest, AnEmptyDirectoryIsThatOfANewNode) {
   EXPECT_EQ(files.warning, "");
 }
 
-TEST_F(NodeFilesTest, ADamagedRecordIsToldWithWhatToDo) {
+TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
   for (size_t place = 0; place < record_.size(); ++place) {
     ASSERT_EQ(directory_->write(kNodeRecordFile, flipped(record_, place)), "");
     NodeFiles files;
     const std::string error = read_node_files(*directory_, &files);
     EXPECT_TRUE(
-        error.starts_with("'" + base_ + "/node/node', which says whose data this is, is damaged"))
+        error.starts_with("'" + base_ + "/node/node', the node's identity file, is damaged"))
         << place << ": " << error;
-    EXPECT_NE(error.find("start the node with an empty one"), std::string::npos);
+    EXPECT_NE(error.find("start with an empty one"), std::string::npos);
     EXPECT_EQ(error.find('\n'), std::string::npos);
   }
 }
 
-// Whatever is read then, it must not make copies whole that the sound file says may lack something.
+// A corrupt boot file must not mark replicas as fully bootstrapped if the intact file would not.
 TEST_F(NodeFilesTest, ADamagedBootFileIsNeverTakenForABetterOne) {
   for (const bool is_clean : {true, false}) {
     for (const auto durability :

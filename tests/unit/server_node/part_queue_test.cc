@@ -35,7 +35,7 @@ std::string next_part(PartQueue& queue) {
   return part;
 }
 
-/// What a receiver puts together again.
+/// Takes up to `parts` parts from the queue and returns the reassembled bytes.
 std::string joined(PartQueue& queue, size_t parts) {
   FrameReader reader;
   std::string joined;
@@ -70,7 +70,7 @@ TEST(PartQueueTest, PartsMakeTheFramesInTheirOrder) {
   EXPECT_EQ(queue.waiting_bytes(), 0U);
 }
 
-TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAnewOnce) {
+TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
   PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
@@ -84,17 +84,17 @@ TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAnewOnce) {
   EXPECT_TRUE(bytes_of(first).starts_with(again));
   queue.begin_anew();
   EXPECT_EQ(queue.waiting_bytes(), second.size());
-  queue.begin_anew();  // nothing of it was sent
+  queue.begin_anew();  // No part of this frame has been sent yet.
   EXPECT_TRUE(joined(queue, 100) == bytes_of(second));
 }
 
-TEST(TransfersTest, TellWhenPartsLastMoved) {
+TEST(TransfersTest, ReportTheTimeOfLastProgress) {
   Transfers transfers;
   EXPECT_EQ(transfers.moved_us(7), 0U);
   transfers.moved(7, 100);
   transfers.moved(8, 150);
   transfers.moved(7, 200);
-  transfers.moved(0, 300);  // parts of what has no id
+  transfers.moved(0, 300);  // These parts belong to a message without an id.
   EXPECT_EQ(transfers.moved_us(7), 200U);
   EXPECT_EQ(transfers.moved_us(8), 150U);
   EXPECT_EQ(transfers.moved_us(0), 0U);
@@ -118,7 +118,7 @@ class ResumedFrameTest : public ::testing::Test {
     write.record = record;
     return large_frame_of(write, {1, 1});
   }
-  /// Hands so many parts from the queue to the reader, and its offers back.
+  /// Delivers up to `parts` parts to the reader, and relays its resume offers to the queue.
   FrameStatus pass(PartQueue& queue, PartReader& reader, size_t parts) {
     FrameStatus status = FrameStatus::kNeedMore;
     for (; parts > 0 && status == FrameStatus::kNeedMore; --parts) {
@@ -158,10 +158,10 @@ class ResumedFrameTest : public ::testing::Test {
   size_t passed_bytes_ = 0;
 };
 
-TEST_F(ResumedFrameTest, GoesOnWhereItWasHoweverOftenItIsInterrupted) {
+TEST_F(ResumedFrameTest, ResumesAfterEveryInterruption) {
   const std::string record = record_of('d');
   interrupt_after(1 + 5, hint(1, record));
-  interrupt_after(1 + 1, hint(2, record));          // before it has skipped
+  interrupt_after(1 + 1, hint(2, record));  // The sender has not skipped ahead yet.
   interrupt_after(1 + 1 + 1 + 1, hint(3, record));  // one more part
   const LargeFrame last = hint(4, record);
   ASSERT_EQ(finish(last), FrameStatus::kFrame);
@@ -180,12 +180,12 @@ TEST_F(ResumedFrameTest, AnotherRecordIsSentFromItsBeginning) {
   EXPECT_GT(passed_bytes_, other.size());
 }
 
-TEST_F(ResumedFrameTest, OneThatWasMistakenForTheKeptOneIsRefused) {
+TEST_F(ResumedFrameTest, AMismatchedResumeIsRejected) {
   interrupt_after(1 + 5, hint(1, record_of('d')));
   EXPECT_EQ(finish(hint(2, record_of('!'))), FrameStatus::kError);
 }
 
-TEST(LargeWorkTest, IsToldUntilItEndsOrTakesTooLong) {
+TEST(LargeWorkTest, IsReportedUntilItEndsOrTakesTooLong) {
   LargeWork work;
   const auto told = [&work](uint64_t now_us) {
     std::vector<std::pair<NodeId, MessageId>> all;

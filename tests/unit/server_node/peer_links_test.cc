@@ -8,10 +8,10 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kHangGuardMs = 60'000;
-constexpr uint64_t kStuckUsMax = 60'000'000;  // a busy machine may stand still for long
+constexpr uint64_t kStuckUsMax = 60'000'000;  // This allows for stalls on a busy machine.
 constexpr ClusterId kCluster = 77;
 
-/// One node's links with a listener on a free port, and all that it heard.
+/// One node's peer links, listening on a free port. Records all events.
 class Peer final : public PeerLinkEvents {
  public:
   Peer(Loop& loop, NodeId id, std::function<void()> on_change)
@@ -92,7 +92,7 @@ class PeerLinksTest : public testing::Test {
     return frame;
   }
 
-  /// What is sent before the link's end has been noticed is lost.
+  /// Resends `word` until it arrives, because frames sent before a disconnect is noticed are lost.
   void say_until_heard(const std::string& word) {
     Timer again(loop_, [&] { a_.send(b_, word); });
     again.start(0, 20);
@@ -139,8 +139,8 @@ TEST_F(PeerLinksTest, LargeFramesOfAnotherClusterCloseTheLink) {
   EXPECT_TRUE(b_.frames.empty());
 }
 
-// One bit of a length: nobody waits for bytes that never come, and nobody is taken for down.
-TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAnew) {
+// A flipped bit in the length must not stall the reader or mark the peer as down.
+TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAgain) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
   a_.links->send(b_.address, with_damaged_length());
@@ -152,7 +152,7 @@ TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAnew) {
   EXPECT_EQ(a_.downs, 0);
 }
 
-TEST_F(PeerLinksTest, ALinkThatFallsSilentWithinAFrameIsDialledAnew) {
+TEST_F(PeerLinksTest, ALinkThatFallsSilentWithinAFrameIsDialledAgain) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
   std::string frame;
@@ -160,7 +160,7 @@ TEST_F(PeerLinksTest, ALinkThatFallsSilentWithinAFrameIsDialledAnew) {
   frame.pop_back();
   a_.links->send(b_.address, frame);
   run_until([&] { return !b_.rejections.empty(); });
-  EXPECT_EQ(b_.rejections, std::vector<std::string>{"the rest of a frame does not come"});
+  EXPECT_EQ(b_.rejections, std::vector<std::string>{"timed out waiting for the rest of a frame"});
   say_until_heard("second");
   EXPECT_EQ(a_.downs, 0);
 }
@@ -183,10 +183,10 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   EXPECT_TRUE(b_.frames.empty());
 }
 
-TEST_F(PeerLinksTest, WhatIsTooMuchIsDroppedAndTheLinkStays) {
+TEST_F(PeerLinksTest, OverflowDropsFramesButKeepsTheLink) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
-  // Without turning the loop nobody reads: what the kernel doesn't take waits here.
+  // The event loop is not running, so frames queue up once the socket buffer is full.
   size_t taken = 0;
   const std::string data(kPartBytes / 2, 'x');
   for (; a_.links->metrics().frames_dropped == 0; ++taken) {
@@ -207,7 +207,7 @@ TEST_F(PeerLinksTest, FramesOfAnotherClusterCloseTheLink) {
   EXPECT_EQ(b_.links->metrics().rejected_frames, 1U);
 }
 
-TEST_F(PeerLinksTest, WhatTheReceiverFindsMalformedClosesTheLink) {
+TEST_F(PeerLinksTest, MalformedMessagesCloseTheLink) {
   a_.send(b_, "malformed");
   run_until([&] { return !b_.rejections.empty(); });
   EXPECT_EQ(b_.rejections, std::vector<std::string>{"malformed content"});
@@ -226,7 +226,7 @@ TEST_F(PeerLinksTest, ALinkIsDialledAgainUntilTheOtherIsThere) {
   EXPECT_EQ(b_.frames[0].second, "found");
 }
 
-TEST_F(PeerLinksTest, APeerThatTakesNothingForLongIsGivenUp) {
+TEST_F(PeerLinksTest, APeerThatStopsReadingIsDisconnected) {
   PeerLinks impatient(loop_, "127.0.0.1", a_, 0);
   impatient.set_hello({3, a_.address});
   std::string frame;
@@ -237,7 +237,7 @@ TEST_F(PeerLinksTest, APeerThatTakesNothingForLongIsGivenUp) {
   for (; impatient.metrics().frames_dropped == 0; ++sent) {
     impatient.send(b_.address, frame);
   }
-  // What waited went with the link, and there is a new one.
+  // The queued frames were dropped with the old link, and a new link works.
   std::string news;
   encode_frame(FrameKind::kControl, {kCluster, 1}, "news", &news);
   Timer again(loop_, [&] { impatient.send(b_.address, news); });
@@ -251,7 +251,7 @@ class SecretLinksTest : public PeerLinksTest {
   static constexpr char kSecret[] = "a secret of the cluster";
 };
 
-TEST_F(SecretLinksTest, NodesThatShareASecretTalkAsEver) {
+TEST_F(SecretLinksTest, NodesWithTheSameSecretCommunicate) {
   a_.links->set_secret(kSecret);
   b_.links->set_secret(kSecret);
   const std::string large(3 << 20, 'x');
@@ -269,7 +269,7 @@ TEST_F(SecretLinksTest, NodesThatShareASecretTalkAsEver) {
   EXPECT_EQ(a_.downs + b_.downs, 0);
 }
 
-TEST_F(SecretLinksTest, AnotherSecretIsRefusedCountedAndToldOnce) {
+TEST_F(SecretLinksTest, AnotherSecretIsRefusedCountedAndReportedOnce) {
   a_.links->set_secret("another secret, not theirs");
   b_.links->set_secret(kSecret);
   a_.send(b_, "let me in");
@@ -280,7 +280,7 @@ TEST_F(SecretLinksTest, AnotherSecretIsRefusedCountedAndToldOnce) {
   EXPECT_GE(b_.links->metrics().unproven_links, 3U);
 }
 
-TEST_F(SecretLinksTest, WhoHasNoneIsRefused) {
+TEST_F(SecretLinksTest, APeerWithoutASecretIsRejected) {
   b_.links->set_secret(kSecret);
   a_.send(b_, "let me in");
   run_until([&] { return a_.downs >= 2; });
@@ -288,7 +288,7 @@ TEST_F(SecretLinksTest, WhoHasNoneIsRefused) {
   EXPECT_TRUE(b_.frames.empty());
 }
 
-TEST_F(SecretLinksTest, NothingIsSaidToWhoHasNone) {
+TEST_F(SecretLinksTest, NothingIsSentToAPeerWithoutASecret) {
   a_.links->set_secret(kSecret);
   a_.send(b_, "for members alone");
   run_until([&] { return a_.downs >= 1; });
@@ -296,7 +296,7 @@ TEST_F(SecretLinksTest, NothingIsSaidToWhoHasNone) {
   EXPECT_EQ(b_.links->metrics().bytes_received, 0U);
 }
 
-TEST_F(PeerLinksTest, StrangersThatSayNothingAreFewAndTheirFramesShort) {
+TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
   class Stranger final : public TcpHandler {
    public:
     explicit Stranger(std::function<void()> ended) : ended_(std::move(ended)) {}

@@ -5,7 +5,7 @@
 namespace kindred {
 namespace {
 
-TEST(PeerMessages, SurviveTheirBytes) {
+TEST(PeerMessages, RoundTrip) {
   const LinkHello hello{42, {"127.0.0.1", 17001}};
   LinkHello read_hello;
   ASSERT_TRUE(decode_hello(encode_hello(hello), &read_hello));
@@ -33,7 +33,7 @@ TEST(PeerMessages, SurviveTheirBytes) {
   }
 }
 
-TEST(PeerMessages, CutOrLengthenedBytesAreRefused) {
+TEST(PeerMessages, TruncatedOrPaddedInputIsRejected) {
   const std::string bytes = encode_control(CountKeys{7, {1, 2, 3}});
   ControlMessage read;
   for (size_t size = 0; size < bytes.size(); ++size) {

@@ -3,5 +3,5 @@ kindred_test(session_test
           like_redis_keys_test.cc like_redis_streams_test.cc like_redis_test.cc limits_test.cc moves_test.cc notifications_test.cc pubsub_test.cc redis_process.cc ring_commands_test.cc scan_test.cc
           together_advisor_test.cc tracking_test.cc transaction_test.cc watch_test.cc
   DEPENDS kindred_session)
-# A program of its own, as the bug bank builds it too.
+# This is a separate program because the bug bank also builds it.
 kindred_test(scripts_test SOURCES scripts_test.cc DEPENDS kindred_session)

@@ -7,8 +7,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/redis_process.h"
 
-// Users and what they may do. A redis-server, where there is one, gets the same lines, and must
-// answer the same.
+// Tests users and permissions. Replies are compared with redis-server if it is installed.
 
 namespace kindred {
 namespace {
@@ -16,9 +15,9 @@ namespace {
 using testing::HasSubstr;
 using testing::StartsWith;
 
-// Command rules are listed as they were given, as Redis does from 7.2 on; 7.0 works out others that
-// mean the same, so what it lists is compared only where it is the same.
-// Lines of an operator; those that begin with "bob:" are another connection's.
+// Commands sent by an administrator. Lines that start with "bob:" use a second connection.
+// Kindred lists command rules as given, like Redis 7.2. Redis 7.0 normalises them, so the script
+// lists only rules on which both agree.
 constexpr std::string_view kScript = R"(
 ACL LIST
 ACL WHOAMI
@@ -228,8 +227,8 @@ TEST_F(AclTest, CommandRulesAreListedAsGiven) {
   EXPECT_EQ(commands("+select|0 +select"), "-@all +select");
 }
 
-// As in a file of users that comes from a Redis.
-TEST_F(AclTest, RulesOnRedissCommandsThatAreNotThereAreKept) {
+// An ACL file taken from Redis may name commands that Kindred lacks.
+TEST_F(AclTest, RulesForUnsupportedCommandsAreKept) {
   EXPECT_EQ(say(session_, "ACL SETUSER u reset +@all -debug -script|flush +HSET"), "+OK\r\n");
   EXPECT_EQ(parsed(say(session_, "ACL GETUSER u")).elements[5].text,
             "+@all -debug -script|flush +hset");
@@ -239,7 +238,7 @@ TEST_F(AclTest, RulesOnRedissCommandsThatAreNotThereAreKept) {
             "ACL\r\n");
 }
 
-TEST_F(AclTest, AnswersAreRediss) {
+TEST_F(AclTest, RepliesMatchRedis) {
   const std::unique_ptr<RedisProcess> redis = RedisProcess::start();
   if (redis == nullptr) {
     GTEST_SKIP() << "no redis-server here";
@@ -264,7 +263,7 @@ TEST_F(AclTest, AnswersAreRediss) {
   EXPECT_GT(compared, 150U);
 }
 
-TEST_F(AclTest, TheLogTellsWhatWasRefusedToWhom) {
+TEST_F(AclTest, TheLogRecordsDenials) {
   say(session_, "ACL SETUSER bob on >pw ~a* +get +multi");
   Session& bob = worker_.connect();
   say(bob, "AUTH bob wrong");
@@ -302,7 +301,7 @@ TEST_F(AclTest, ADeletedUsersConnectionsEnd) {
   EXPECT_FALSE(session_.wants_close());
 }
 
-TEST_F(AclTest, WhoDeletesItsOwnUserHearsTheAnswer) {
+TEST_F(AclTest, DeletingOnesOwnUserStillReplies) {
   say(session_, "ACL SETUSER bob on >x ~* &* +@all");
   Session& bob = worker_.connect();
   Session& other = worker_.connect();
@@ -314,7 +313,7 @@ TEST_F(AclTest, WhoDeletesItsOwnUserHearsTheAnswer) {
   EXPECT_FALSE(bob.killed());
 }
 
-TEST_F(AclTest, TheLogIsAsLongAsItMayBe) {
+TEST_F(AclTest, TheLogIsBounded) {
   say(session_, "ACL SETUSER bob on nopass +acl +get");
   say(session_, "AUTH bob x");
   AccessLog& log = worker_.hub().access_log();
@@ -386,9 +385,9 @@ TEST_F(AclTest, ATransactionThatWasQueuedIsRunWhole) {
   EXPECT_THAT(say(bob, "MULTI"), StartsWith("-TRYAGAIN"));
 }
 
-TEST_F(AclTest, LimitsAreToldAndKept) {
+TEST_F(AclTest, LimitsAreReportedAndKept) {
   EXPECT_THAT(say(session_, "ACL SETUSER bob ratelimit:x"),
-              HasSubstr("A limit must be a number of 0 to 1000000000000"));
+              HasSubstr("A limit must be a number from 0 to 1000000000000"));
   EXPECT_THAT(say(session_, "ACL SETUSER bob bytelimit:-1"), StartsWith("-ERR"));
   say(session_, "ACL SETUSER bob ratelimit:5 bytelimit:6");
   const Reply bob = parsed(say(session_, "ACL GETUSER bob"));
@@ -401,7 +400,7 @@ TEST_F(AclTest, LimitsAreToldAndKept) {
   EXPECT_TRUE(worker_.hub().users().find("bob")->limits().none());
 }
 
-TEST_F(AclTest, WhoMayNoLongerListenIsCutOff) {
+TEST_F(AclTest, SubscribersThatLosePermissionAreDisconnected) {
   say(session_, "ACL SETUSER bob on nopass +@all ~* resetchannels &news &other");
   Session& bob = worker_.connect();
   say(bob, "AUTH bob x");
@@ -473,7 +472,7 @@ TEST_F(AclTest, AWrongPasswordHoldsTheConnectionBackForLongerEachTime) {
   EXPECT_THAT(sent(session), HasSubstr("\r\n+OK\r\n"));
 }
 
-TEST_F(AclTest, AStrangerIsLetGoAfterTenWrongPasswords) {
+TEST_F(AclTest, TenWrongPasswordsCloseTheConnection) {
   worker_.settings().login_delay_ms = 100;
   worker_.set_password("secret");
   Session& session = worker_.connect();

@@ -3,7 +3,7 @@
 #include "server/session/cluster_text.h"
 #include "tests/unit/session/harness.h"
 
-// CLUSTER in Redis's shapes.
+// Tests that CLUSTER replies have the same format as in Redis.
 
 namespace kindred {
 namespace {
@@ -16,19 +16,19 @@ constexpr std::string_view kNodeName = "0000000000000000000000006b696e6472656401
 
 class ClusterCommandsTest : public OkTest {};
 
-TEST_F(ClusterCommandsTest, SlotsNameOneNodeARange) {
+TEST_F(ClusterCommandsTest, SlotsListsOneNodePerRange) {
   EXPECT_EQ(say(session_, "CLUSTER SLOTS"),
             "*1\r\n*3\r\n:0\r\n:16383\r\n*4\r\n$9\r\n127.0.0.1\r\n:6379\r\n$40\r\n" +
                 std::string(kNodeName) + "\r\n*0\r\n");
 }
 
-TEST_F(ClusterCommandsTest, NodesIsALineANode) {
+TEST_F(ClusterCommandsTest, NodesPrintsOneLinePerNode) {
   EXPECT_EQ(
       parsed(say(session_, "CLUSTER NODES")).text,
       std::string(kNodeName) + " 127.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-16383\n");
 }
 
-TEST_F(ClusterCommandsTest, ShardsHaveRedissFields) {
+TEST_F(ClusterCommandsTest, ShardsHaveRedisFields) {
   const Reply reply = parsed(say(session_, "CLUSTER SHARDS"));
   const Reply& shard = reply.elements.at(0);
   EXPECT_EQ(shard.find("slots")->elements.at(1).integer, 16383);
@@ -69,7 +69,7 @@ TEST_F(ClusterCommandsTest, OtherAnswers) {
             "-ERR unknown subcommand 'MEET'. Try CLUSTER HELP.\r\n");
 }
 
-TEST(HeldRangesTest, NeighboursOfOneHolderAreOneRangeAndDeadOnesAGap) {
+TEST(HeldRangesTest, MergesAdjacentRangesAndOmitsDeadNodes) {
   const Ring ring = *Ring::make(4, 1, 1, {1, 1, 2, 1});
   const std::vector<HeldRange> ranges = held_ranges(ring, {1, 1, 0, 1});
   ASSERT_EQ(ranges.size(), 2U);

@@ -2,7 +2,7 @@
 
 #include "tests/unit/session/harness.h"
 
-// What a connection knows of itself: version, name, password, silence, end.
+// Tests connection state: protocol version, name, authentication, reply mode and closing.
 
 namespace kindred {
 namespace {
@@ -13,7 +13,7 @@ using testing::StartsWith;
 
 class ConnectionTest : public OkTest {};
 
-TEST_F(ConnectionTest, HelloTellsWhatClientsLookFor) {
+TEST_F(ConnectionTest, HelloReportsWhatClientsLookFor) {
   EXPECT_EQ(say(session_, "HELLO"),
             "*14\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n"
             "$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
@@ -40,7 +40,7 @@ TEST_F(ConnectionTest, QuitClosesWhenItsReplyIsSent) {
   EXPECT_EQ(say(worker_.connect(), "GET k"), "$-1\r\n");
 }
 
-TEST_F(ConnectionTest, SilenceLastsUntilReplyOn) {
+TEST_F(ConnectionTest, RepliesStayOffUntilReplyOn) {
   EXPECT_EQ(talk(session_, line("CLIENT REPLY OFF") + line("SET k v") + line("MGET k") +
                                line("NOSUCH") + line("CLIENT REPLY ON") + line("GET k")),
             "+OK\r\n$1\r\nv\r\n");
@@ -51,7 +51,7 @@ TEST_F(ConnectionTest, SilenceLastsUntilReplyOn) {
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n$1\r\nw\r\n");
 }
 
-TEST_F(ConnectionTest, APasswordGatesAllButTheWaysIn) {
+TEST_F(ConnectionTest, OnlyLoginCommandsRunBeforeAuth) {
   worker_.set_password("secret");
   Session& session = worker_.connect();
   EXPECT_EQ(talk(session, line("GET k") + line("AUTH secre") + line("AUTH secret") + line("PING")),
@@ -68,7 +68,7 @@ TEST_F(ConnectionTest, BeforeAuthRequestsAreSmall) {
   EXPECT_TRUE(session.wants_close());
 }
 
-TEST_F(ConnectionTest, TheListNamesEveryConnectionWithRedissFields) {
+TEST_F(ConnectionTest, TheListNamesEveryConnectionWithRedisFields) {
   worker_.connect();
   worker_.service().set_now_ms(1'700'000'007'000);
   const std::string list = parsed(say(session_, "CLIENT LIST")).text;
@@ -92,9 +92,9 @@ TEST_F(ConnectionTest, KillEndsOthersAtOnceAndItselfAfterTheReply) {
   EXPECT_TRUE(session_.wants_close());
 }
 
-TEST_F(ConnectionTest, BeforeTheClusterIsFoundedKeysAreLoading) {
+TEST_F(ConnectionTest, BeforeTheClusterIsFormedKeysAreLoading) {
   worker_.service().set_ready(false);
-  const std::string loading = "-LOADING Kindred is founding or joining a cluster\r\n";
+  const std::string loading = "-LOADING Kindred is forming or joining a cluster\r\n";
   EXPECT_EQ(say(session_, "GET k"), loading);
   EXPECT_EQ(say(session_, "DBSIZE"), loading);
   EXPECT_EQ(say(session_, "DPUT k \"\" v"), loading);
@@ -104,7 +104,7 @@ TEST_F(ConnectionTest, BeforeTheClusterIsFoundedKeysAreLoading) {
   EXPECT_EQ(say(session_, "GET k"), "$-1\r\n");
 }
 
-TEST_F(ConnectionTest, ConfigIsTheServices) {
+TEST_F(ConnectionTest, ConfigIsDelegatedToTheService) {
   worker_.service().directives() = {{"save", ""}, {"appendonly", "no"}};
   EXPECT_EQ(say(session_, "CONFIG GET s* appendonly"),
             "*4\r\n$4\r\nsave\r\n$0\r\n\r\n$10\r\nappendonly\r\n$2\r\nno\r\n");
@@ -130,7 +130,7 @@ TEST_F(ConnectionTest, TimeAndShutdown) {
   EXPECT_TRUE(worker_.service().stopped());
 }
 
-TEST_F(ConnectionTest, IdleMemoryIsGivenBack) {
+TEST_F(ConnectionTest, IdleMemoryIsReleased) {
   talk(session_, request({"SET", "k", std::string(1 << 20, 'x')}));
   talk(session_, request({"GET", "k"}));
   session_.shrink_idle();

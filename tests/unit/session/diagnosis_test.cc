@@ -47,11 +47,11 @@ EXEC
 
 class LikeRedisDiagnosisTest : public LikeRedisTest {};
 
-TEST_F(LikeRedisDiagnosisTest, SaysTheSame) {
+TEST_F(LikeRedisDiagnosisTest, RepliesMatchRedis) {
   compare(kLikeRedis);
 }
 
-TEST(RecentRateTest, TellsOfTheLastSpan) {
+TEST(RecentRateTest, ReportsTheLastInterval) {
   RecentRate rate;
   rate.sample(100, 5'000);
   EXPECT_EQ(rate.per_s(), 0U) << "nothing to compare with";
@@ -98,7 +98,7 @@ class SlowlogTest : public testing::Test {
   Session& session_ = worker_.connect();
 };
 
-TEST_F(SlowlogTest, KeepsWhatTookLongAndNothingElse) {
+TEST_F(SlowlogTest, RecordsOnlySlowCommands) {
   session_.info().name = "me";
   receive(session_, line("GET fast"));
   answer_after(9);
@@ -194,14 +194,14 @@ TEST(LatencyHistogram, CountsUpToBounds) {
   EXPECT_EQ(up_to_1024, 6U);
 }
 
-TEST_F(OkDiagnosisTest, KeysLookedForAreCounted) {
+TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
   struct Case {
     const char* command;
     uint64_t hits;
     uint64_t misses;
   };
   say(session_, "SET k v");
-  // As Redis 7.0 counts them.
+  // The expected hits and misses are those of Redis 7.0.
   for (const Case& asked : std::initializer_list<Case>{{"SET k v", 0, 0},
                                                        {"GET k", 1, 0},
                                                        {"GET none", 0, 1},

@@ -3,7 +3,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// The commands with versions: contexts, siblings, options.
+// Tests the contexts, siblings and options of versioned commands such as DGET and DPUT.
 
 namespace kindred {
 namespace {
@@ -58,7 +58,7 @@ TEST_F(DynamoTest, ADeleteLeavesItsContext) {
   EXPECT_TRUE(after.elements[1].elements.empty());
 }
 
-TEST_F(DynamoTest, MetaTellsDotTimeAndExpiry) {
+TEST_F(DynamoTest, MetaReportsDotTimeAndExpiry) {
   talk(session_, request({"DPUT", "k", "", "v", "PX", "5000"}));
   const Reply reply = parsed(say(session_, "DGET k WITHMETA"));
   const Reply& sibling = reply.elements[1].elements[0];
@@ -121,7 +121,7 @@ TEST_F(DynamoTest, ContextsAreExplained) {
   EXPECT_EQ(read.find("entries")->elements.at(0).find("covers")->text, "up to");
 }
 
-TEST_F(DynamoTest, CopiesAreExplained) {
+TEST_F(DynamoTest, ReplicasAreExplained) {
   put("k", "", "a");
   const Reply reply = parsed(say(session_, "DEXPLAIN k"));
   EXPECT_EQ(reply.find("key")->text, "k");

@@ -4,7 +4,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// What outcomes that are not kOk say to clients.
+// Tests the error replies that clients receive for failed operations.
 
 namespace kindred {
 namespace {
@@ -19,7 +19,7 @@ Outcome failure(OutcomeCode code, uint8_t needed, uint8_t seen) {
 
 class ErrorsTest : public testing::Test {
  protected:
-  /// The reply to `text` when its first question has `outcome`.
+  /// Runs the command `text`, completes its first operation with `outcome`, and returns the reply.
   std::string reply_to(std::string_view text, const Outcome& outcome) {
     const size_t first = worker_.service().asked().size();
     receive(session_, line(text));

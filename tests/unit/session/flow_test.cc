@@ -22,7 +22,7 @@ class FlowTest : public testing::Test {
   Session& session_ = worker_.connect();
 };
 
-TEST(TokenTest, PartsComeBackAndTheTopByteIsFree) {
+TEST(TokenTest, PartsRoundTripAndTheTopByteIsFree) {
   const TokenParts parts{{kSessionsMax - 1, 0xffff}, kSlotsMax - 1, kPartsMax - 1};
   const ClientToken token = parts.pack();
   EXPECT_EQ(token >> 56, 0U);
@@ -44,7 +44,7 @@ TEST_F(FlowTest, RepliesLeaveInTheOrderOfCommands) {
   EXPECT_EQ(session_.in_flight(), 0U);
 }
 
-TEST_F(FlowTest, LargeValuesLeaveAtTheirPlacesHoweverLittleIsTakenAtOnce) {
+TEST_F(FlowTest, LargeRepliesStayOrderedUnderPartialWrites) {
   const std::string values[] = {std::string(100'000, 'a'), std::string(kLargeValueBytes, 'b'), "c",
                                 std::string(kLargeValueBytes + 1, 'd')};
   receive(session_, line("MGET a b c d") + line("PING"));
@@ -77,7 +77,7 @@ TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   receive(other, line("PING") + line("GET d"));
   receive(third, line("GET e"));
   ASSERT_EQ(asked(), 2U);
-  EXPECT_EQ(sent(other), "+PONG\r\n");  // asks for nothing
+  EXPECT_EQ(sent(other), "+PONG\r\n");  // PING submits no operation.
   EXPECT_FALSE(other.wants_read());
   service().answer_value(0, "a");
   service().answer_value(1, "b");
@@ -94,13 +94,13 @@ TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   EXPECT_TRUE(session_.wants_read() && other.wants_read() && third.wants_read());
 }
 
-TEST_F(FlowTest, RoomGoesToWhoHasWaitedLongest) {
+TEST_F(FlowTest, CapacityGoesToTheLongestWaiter) {
   worker_.settings().operations_max = 1;
   Session& waiting = worker_.connect();
   receive(session_, line("GET first"));
   receive(waiting, line("GET second"));
   service().answer(0);
-  receive(session_, line("GET third"));  // before the turn ends
+  receive(session_, line("GET third"));  // This arrives in the same loop iteration.
   resume();
   ASSERT_EQ(asked(), 2U);
   EXPECT_EQ(service().asked()[1].key, "second");
@@ -109,7 +109,7 @@ TEST_F(FlowTest, RoomGoesToWhoHasWaitedLongest) {
   ASSERT_EQ(asked(), 3U);
 }
 
-TEST_F(FlowTest, ASessionThatLeavesWhileItWaitsForRoomIsInNobodysWay) {
+TEST_F(FlowTest, AClosedWaiterBlocksNoOtherSession) {
   worker_.settings().operations_max = 1;
   Session& other = worker_.connect();
   Session& third = worker_.connect();
@@ -156,7 +156,7 @@ TEST_F(FlowTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
 }
 
-TEST_F(FlowTest, CommandsOnEverythingWaitForAll) {
+TEST_F(FlowTest, GlobalCommandsWaitForEarlierOnes) {
   receive(session_, line("SET a 1") + line("DBSIZE") + line("GET a"));
   EXPECT_EQ(asked(), 1U);
   EXPECT_THAT(service().other_tokens(), IsEmpty());
@@ -170,7 +170,7 @@ TEST_F(FlowTest, CommandsOnEverythingWaitForAll) {
   EXPECT_EQ(sent(session_), "+OK\r\n:7\r\n$-1\r\n");
 }
 
-TEST_F(FlowTest, WhatChangesEverythingIsWaitedForByAllBehind) {
+TEST_F(FlowTest, GlobalWritesBlockLaterCommands) {
   receive(session_, line("FLUSHALL") + line("SET a 1"));
   EXPECT_EQ(asked(), 0U) << "the flush would take what is written beside it";
   worker_.hub().status_done(service().other_tokens().at(0), "");
@@ -218,7 +218,7 @@ TEST_F(FlowTest, RequestsInFlightAreBounded) {
   EXPECT_EQ(sent(session_).size(), 20 * std::string_view("$1\r\nv\r\n").size());
 }
 
-TEST_F(FlowTest, OutputThatIsNotTakenStopsExecutionUntilItIs) {
+TEST_F(FlowTest, UnreadOutputPausesExecution) {
   worker_.settings().output_backlog_bytes = 1000;
   const std::string value(600, 'x');
   receive(session_, line("GET a"));
@@ -239,7 +239,7 @@ TEST_F(FlowTest, OutputThatIsNotTakenStopsExecutionUntilItIs) {
   EXPECT_TRUE(session_.wants_read());
 }
 
-/// As many requests of a pipeline as the session takes now; the rest stays in it.
+/// Feeds the session as much input as it accepts, and leaves the rest in `pipeline`.
 void feed(Session& session, std::string* pipeline) {
   while (!pipeline->empty() && session.wants_read()) {
     const std::span<char> room = session.writable(64);
@@ -259,7 +259,7 @@ std::string pipeline_of(size_t count, const std::string& request) {
   return pipeline;
 }
 
-TEST_F(FlowTest, LongAnswersAreAskedForByTheMeasureOfTheLastOnes) {
+TEST_F(FlowTest, LargeRepliesReduceConcurrency) {
   std::string pipeline = pipeline_of(100, "GET ");
   feed(session_, &pipeline);
   EXPECT_EQ(asked(), worker_.settings().long_replies_first);
@@ -283,7 +283,7 @@ TEST_F(FlowTest, LongAnswersAreAskedForByTheMeasureOfTheLastOnes) {
   EXPECT_TRUE(session_.wants_read());
 }
 
-TEST_F(FlowTest, ShortAnswersOpenTheWayForMore) {
+TEST_F(FlowTest, SmallRepliesRaiseConcurrency) {
   std::string pipeline = pipeline_of(300, "GET ");
   feed(session_, &pipeline);
   for (size_t answered = 0; answered < 150; ++answered) {
@@ -298,7 +298,7 @@ TEST_F(FlowTest, ShortAnswersOpenTheWayForMore) {
   EXPECT_EQ(asked(), 450U + worker_.settings().long_replies_max) << "of writes they are short";
 }
 
-TEST_F(FlowTest, AClientAboveTheSoftLimitIsCutOffWhenItsTimeIsOver) {
+TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   worker_.settings().output_limit = {0, 100, 2};
   uint64_t now_ms = 1'000'000;
   service().set_now_ms(now_ms);
@@ -314,7 +314,7 @@ TEST_F(FlowTest, AClientAboveTheSoftLimitIsCutOffWhenItsTimeIsOver) {
   EXPECT_FALSE(worker_.hub().any_watched());
 }
 
-TEST_F(FlowTest, TheSoftLimitsTimeBeginsAnewOnceTheOutputWasTaken) {
+TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   worker_.settings().output_limit = {0, 100, 2};
   service().set_now_ms(1'000'000);
   receive(session_, line("GET a"));
@@ -329,7 +329,7 @@ TEST_F(FlowTest, TheSoftLimitsTimeBeginsAnewOnceTheOutputWasTaken) {
   EXPECT_FALSE(session_.killed());
 }
 
-TEST_F(FlowTest, AClientThatTakesNothingIsCutOffAtTheOutputLimit) {
+TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
   worker_.settings().output_limit.hard_bytes = 100;
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
@@ -357,7 +357,7 @@ TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
   EXPECT_EQ(worker_.hub().find(old_id), nullptr);
 }
 
-TEST_F(FlowTest, ChangedSessionsAreToldOnce) {
+TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
   std::vector<SessionId> changed;
   worker_.hub().take_changed(&changed);
   receive(session_, line("PING") + line("GET a"));
@@ -377,7 +377,7 @@ TEST_F(FlowTest, KeysOfAPipelineAreFetchedAhead) {
   EXPECT_EQ(service().prefetches(), 3U);
 }
 
-TEST_F(FlowTest, WhatIsParsedAheadRunsOnceAndKeepsItsError) {
+TEST_F(FlowTest, PreparsedCommandsRunOnceAndKeepErrors) {
   const std::string bytes = line("GET a") + "*1\r\nxyz\r\n";
   session_.process();
   session_.commit(bytes.copy(session_.writable(bytes.size()).data(), bytes.size()));
@@ -403,14 +403,14 @@ TEST_F(FlowTest, ProtocolErrorsComeAfterTheRepliesBeforeThem) {
   EXPECT_TRUE(session_.wants_close());
 }
 
-TEST_F(FlowTest, ACrossProtocolRequestIsClosedWithoutAWord) {
+TEST_F(FlowTest, ACrossProtocolRequestIsClosedWithoutAReply) {
   receive(session_, "POST / HTTP/1.1\r\n");
   EXPECT_EQ(session_.output(), "");
   EXPECT_TRUE(session_.wants_close());
   EXPECT_NE(session_.close_reason(), "");
 }
 
-TEST_F(FlowTest, EveryCutOfAPipelineGivesTheSameBytes) {
+TEST_F(FlowTest, RepliesIgnoreInputFragmentation) {
   Worker<OkService> worker;
   const std::string pipeline = line("SET k value") + line("GET k") + line("INCR n") +
                                line("MGET k n none") + "PING\r\n" + line("DEL k n");
@@ -423,7 +423,7 @@ TEST_F(FlowTest, EveryCutOfAPipelineGivesTheSameBytes) {
   }
 }
 
-TEST_F(FlowTest, WaitCountsTheCopiesOfTheLastWrittenKey) {
+TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   EXPECT_EQ(talk(session_, line("WAIT 1 100")), ":0\r\n") << "nothing written yet";
   receive(session_, line("SET k v") + line("WAIT 2 100"));
   service().answer(0);

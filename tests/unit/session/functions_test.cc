@@ -1,6 +1,6 @@
 #include "tests/unit/session/harness.h"
 
-// Libraries of functions at one worker. What they reply is compared with Redis elsewhere.
+// Tests function libraries on one worker. Other tests compare their replies with Redis.
 
 namespace kindred {
 namespace {
@@ -45,7 +45,7 @@ TEST_F(FunctionsTest, ALibraryThatFailsLeavesTheOneBefore) {
   EXPECT_EQ(say(session_, "FCALL f 0"), "-ERR Function not found\r\n");
 }
 
-TEST_F(FunctionsTest, ThoseThatRunForLongAreToldAndKilled) {
+TEST_F(FunctionsTest, LongRunningFunctionsAreReportedAndKilled) {
   load("redis.register_function('endless', function() while true do end end)");
   worker_.settings().busy_script_ms = 0;
   receive(session_, line("FCALL endless 0"));

@@ -14,7 +14,7 @@
 
 namespace kindred {
 
-/// A request as clients send it.
+/// Encodes `args` as a RESP request.
 inline std::string request(const std::vector<std::string>& args) {
   std::string bytes = "*" + std::to_string(args.size()) + "\r\n";
   for (const std::string& arg : args) {
@@ -23,7 +23,7 @@ inline std::string request(const std::vector<std::string>& args) {
   return bytes;
 }
 
-/// The words of a line, as a request. Words have no spaces; "" is the empty word.
+/// Encodes space-separated arguments as a RESP request. Write "" for an empty argument.
 inline std::string line(std::string_view text) {
   std::vector<std::string> words;
   for (size_t begin = 0; begin < text.size();) {
@@ -35,7 +35,7 @@ inline std::string line(std::string_view text) {
   return request(words);
 }
 
-/// A hub with a service of the test's choice.
+/// A `SessionHub` attached to the given service type.
 template <typename Service>
 class Worker {
  public:
@@ -45,7 +45,7 @@ class Worker {
   Service& service() { return service_; }
   SessionSettings& settings() { return settings_; }
 
-  /// As requirepass does.
+  /// Sets the default user's password, as requirepass does.
   void set_password(std::string_view password) {
     auto users = std::make_shared<Users>(hub_.users());
     User user = users->default_user();
@@ -63,7 +63,7 @@ class Worker {
   Service service_;
 };
 
-/// Receives bytes as a driver does, as far as the session wants to read.
+/// Feeds `bytes` to the session. Fails the test if the session stops reading.
 inline void receive(Session& session, std::string_view bytes) {
   while (!bytes.empty()) {
     ASSERT_TRUE(session.wants_read());
@@ -76,7 +76,7 @@ inline void receive(Session& session, std::string_view bytes) {
   }
 }
 
-/// Sends all output.
+/// Drains and returns the session's output.
 inline std::string sent(Session& session) {
   std::string bytes;
   do {
@@ -86,11 +86,10 @@ inline std::string sent(Session& session) {
   return bytes;
 }
 
-/// What a session with a service that answers at once says to bytes.
+/// Feeds `bytes` to the session and returns its output. The service must answer synchronously.
 inline std::string talk(Session& session, std::string_view bytes) {
   receive(session, bytes);
-  // A procedure's time slice is measured by the real clock, so even a short one may take several
-  // turns.
+  // Time slices use the real clock, so even a short procedure may take several loop iterations.
   while (!session.order().empty() && session.hub().any_yields()) {
     session.hub().begin_turn();
     session.hub().resume();
@@ -98,12 +97,12 @@ inline std::string talk(Session& session, std::string_view bytes) {
   return sent(session);
 }
 
-/// The same for a line of words.
+/// Sends a command given as space-separated arguments and returns the reply.
 inline std::string say(Session& session, std::string_view text) {
   return talk(session, line(text));
 }
 
-/// The one reply in `bytes`, as a tree.
+/// Parses the single reply in `bytes`.
 inline Reply parsed(std::string_view bytes) {
   ReplyParser parser;
   parser.feed(bytes);
@@ -112,7 +111,7 @@ inline Reply parsed(std::string_view bytes) {
   return reply;
 }
 
-/// One connection to the trivial service.
+/// A fixture with one connection to `OkService`.
 class OkTest : public testing::Test {
  protected:
   Worker<OkService> worker_;

@@ -3,7 +3,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// What KEYSPACE asks the node for, and how its mistakes are told.
+// Tests the requests that KEYSPACE submits to the node, and its error replies.
 
 namespace kindred {
 namespace {
@@ -34,13 +34,13 @@ TEST_F(KeyspaceCommandsTest, DelAnswersHowManyThereWere) {
   EXPECT_EQ(sent(session_), ":1\r\n");
 }
 
-TEST_F(KeyspaceCommandsTest, WhatTheNodeRefusesIsToldInItsWords) {
+TEST_F(KeyspaceCommandsTest, NodeErrorsAreRelayed) {
   receive(session_, line("KEYSPACE SET a* RESOLVER other"));
   worker_.service().client().status_done(requests()[0].first, "ERR no such resolver");
   EXPECT_EQ(sent(session_), "-ERR no such resolver\r\n");
 }
 
-TEST_F(KeyspaceCommandsTest, MistakesAreToldBeforeAnybodyIsAsked) {
+TEST_F(KeyspaceCommandsTest, InvalidArgumentsFailBeforeSubmission) {
   EXPECT_EQ(say(session_, "KEYSPACE SET a*b"),
             "-ERR the pattern has a '*' that is not its last character\r\n");
   EXPECT_EQ(say(session_, "KEYSPACE SET a* W 2"),
@@ -54,7 +54,7 @@ TEST_F(KeyspaceCommandsTest, MistakesAreToldBeforeAnybodyIsAsked) {
   EXPECT_TRUE(requests().empty());
 }
 
-TEST_F(KeyspaceCommandsTest, NoKeyspaceIsNothing) {
+TEST_F(KeyspaceCommandsTest, NoKeyspacesGivesAnEmptyReply) {
   EXPECT_EQ(say(session_, "KEYSPACE LIST"), "*0\r\n");
   EXPECT_EQ(say(session_, "KEYSPACE GET a*"), "$-1\r\n");
 }

@@ -15,7 +15,7 @@ inline uint64_t wall_clock_ms() {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
 }
 
-/// What a client sees must be what Redis says, byte for byte: both sides get the same lines.
+/// Sends the same commands to Kindred and Redis, and expects byte-identical replies.
 class LikeRedisTest : public testing::Test {
  protected:
   static void SetUpTestSuite() { redis_ = RedisProcess::start(); }

@@ -2,7 +2,7 @@
 
 #include "tests/unit/session/like_redis.h"
 
-// Bitmaps, and commands that move values between keys, beside Redis.
+// Compares bitmaps, sorted sets and commands that move values between keys with Redis.
 
 namespace kindred {
 namespace {

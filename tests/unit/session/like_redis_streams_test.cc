@@ -2,8 +2,8 @@
 
 #include "tests/unit/session/like_redis.h"
 
-// Streams beside Redis. What random commands meet is in tests/differential; these are the rarer
-// words and errors.
+// Compares rare stream options and errors with Redis. The random commands in tests/differential
+// cover the common cases.
 
 namespace kindred {
 namespace {

@@ -3,8 +3,8 @@
 
 #include "tests/unit/session/like_redis.h"
 
-// What a client sees must be what Redis says, byte for byte. Both sides get the same lines; where
-// no redis-server is installed there is nothing to compare with.
+// Sends the same commands to Kindred and Redis, and expects byte-identical replies. These tests
+// need redis-server.
 
 namespace kindred {
 namespace {

@@ -3,7 +3,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// What clients may leave unread or send ahead, what that costs, and how connections end.
+// Tests client input and output limits, memory accounting and disconnection.
 
 namespace kindred {
 namespace {
@@ -21,7 +21,7 @@ std::string repeated(std::string_view text, size_t count) {
 class LimitsTest : public OkTest {
  protected:
   SessionHub& hub() { return worker_.hub(); }
-  /// Turns of the loop, until all has been executed that can be.
+  /// Runs event loop iterations until no session can make progress.
   void let_run() {
     hub().resume();
     while (hub().any_yields()) {
@@ -29,8 +29,8 @@ class LimitsTest : public OkTest {
       hub().resume();
     }
   }
-  /// Sends all without taking any reply, as many client libraries do with a pipeline. Ends where
-  /// the session does.
+  /// Sends `bytes` without reading replies, as many pipelining clients do. Stops if the session
+  /// closes.
   void send_ahead(Session& session, std::string_view bytes) {
     while (!bytes.empty() && !session.wants_close()) {
       ASSERT_TRUE(session.wants_read());
@@ -44,7 +44,7 @@ class LimitsTest : public OkTest {
       peak_bytes_ = std::max(peak_bytes_, session.memory_bytes());
     }
   }
-  /// Takes replies as they come, until there are no more; how many bytes they were.
+  /// Drains all replies and returns their total size in bytes.
   size_t take_all(Session& session) {
     size_t taken = 0;
     while (!session.output().empty()) {
@@ -57,7 +57,7 @@ class LimitsTest : public OkTest {
   size_t peak_bytes_ = 0;
 };
 
-TEST_F(LimitsTest, AStrangerMayLeaveLittleUnread) {
+TEST_F(LimitsTest, OutputIsLimitedBeforeAuth) {
   worker_.set_password("secret");
   Session& stranger = worker_.connect();
   send_ahead(stranger, repeated("PING\r\n", 1000));
@@ -68,7 +68,7 @@ TEST_F(LimitsTest, AStrangerMayLeaveLittleUnread) {
   EXPECT_THAT(std::string(stranger.close_reason()), HasSubstr("has not logged in may leave 65536"));
 }
 
-TEST_F(LimitsTest, WhatIsOnItsWayToAStrangerCounts) {
+TEST_F(LimitsTest, InFlightOutputCountsBeforeAuth) {
   worker_.set_password("secret");
   Session& stranger = worker_.connect();
   for (int i = 0; i < 10; ++i) {
@@ -101,7 +101,7 @@ TEST_F(LimitsTest, AClientMaySendAllBeforeItReadsAny) {
   EXPECT_LT(session_.memory_bytes(), 64U * 1024) << "memory is given back";
 }
 
-TEST_F(LimitsTest, WhereRepliesAreLargeTheCommandsWait) {
+TEST_F(LimitsTest, IfRepliesAreLargeTheCommandsWait) {
   constexpr size_t kCommands = 20'000;
   const std::string value(100'000, 'v');
   talk(session_, request({"SET", "k", value}));
@@ -138,7 +138,7 @@ TEST_F(LimitsTest, CommandsThatWaitAreBounded) {
               HasSubstr("client-query-buffer-limit is 3145728"));
 }
 
-TEST_F(LimitsTest, TheLogIsToldWhichLimitARequestWasOver) {
+TEST_F(LimitsTest, TheExceededLimitIsLogged) {
   const auto reason_after = [this](const std::string& bytes) {
     Session& session = worker_.connect();
     send_ahead(session, bytes);
@@ -155,7 +155,7 @@ TEST_F(LimitsTest, TheLogIsToldWhichLimitARequestWasOver) {
               HasSubstr("user default): a request is too long; client-query-buffer-limit is 100"));
 }
 
-TEST_F(LimitsTest, ALimitOfTheOperatorsEndsWhoLeavesMoreUnread) {
+TEST_F(LimitsTest, AConfiguredOutputLimitDisconnects) {
   worker_.settings().output_limit = {3 << 20, 0, 0};
   talk(session_, request({"SET", "k", std::string(100'000, 'v')}));
   send_ahead(session_, repeated(line("GET k"), 25));
@@ -168,7 +168,7 @@ TEST_F(LimitsTest, ALimitOfTheOperatorsEndsWhoLeavesMoreUnread) {
               HasSubstr("client-output-buffer-limit is normal 3145728 0 0"));
 }
 
-TEST_F(LimitsTest, OthersHaveTheirTurnBeforeALongPipelineEnds) {
+TEST_F(LimitsTest, ALongPipelineYields) {
   constexpr uint64_t kCommands = 50'000;
   talk(session_, request({"SET", "k", std::string(4 << 20, 'v')}));
   send_ahead(session_, line("GET k") + repeated(line("INCR n"), kCommands));
@@ -182,7 +182,7 @@ TEST_F(LimitsTest, OthersHaveTheirTurnBeforeALongPipelineEnds) {
   EXPECT_EQ(hub().stats().commands_processed, before + kCommands);
 }
 
-TEST_F(LimitsTest, WhoSaysNoMoreStillGetsAllReplies) {
+TEST_F(LimitsTest, AHalfClosedClientGetsAllReplies) {
   const std::string value(700'000, 'v');
   talk(session_, request({"SET", "k", value}));
   receive(session_, repeated(line("GET k"), 5) + "*2\r\n$3\r\nGET\r\n$1\r\n");
@@ -194,7 +194,7 @@ TEST_F(LimitsTest, WhoSaysNoMoreStillGetsAllReplies) {
   EXPECT_EQ(session_.close_reason(), "") << "no news for the log";
 }
 
-TEST(EndOfInputTest, AnswersThatAreStillOutAreWaitedFor) {
+TEST(EndOfInputTest, WaitsForPendingReplies) {
   Worker<ScriptedService> worker;
   Session& session = worker.connect();
   receive(session, line("INCR n") + line("GET n") + line("PING"));
@@ -212,14 +212,14 @@ TEST(EndOfInputTest, AnswersThatAreStillOutAreWaitedFor) {
   EXPECT_TRUE(session.wants_close());
 }
 
-TEST_F(LimitsTest, AListenerThatSaysNoMoreIsLetGo) {
+TEST_F(LimitsTest, AHalfClosedSubscriberIsDisconnected) {
   receive(session_, line("SUBSCRIBE news"));
   session_.end_input();
   EXPECT_THAT(sent(session_), HasSubstr("subscribe"));
   EXPECT_TRUE(session_.wants_close());
 }
 
-TEST_F(LimitsTest, WhoEndsAndTakesNothingIsCutOff) {
+TEST_F(LimitsTest, AHalfClosedClientThatNeverReadsIsDisconnected) {
   const uint64_t now_ms = 1'700'000'000'000;
   receive(session_, line("PING"));
   session_.end_input();
@@ -232,7 +232,7 @@ TEST_F(LimitsTest, WhoEndsAndTakesNothingIsCutOff) {
   EXPECT_TRUE(session_.killed());
 }
 
-TEST_F(LimitsTest, WhatAClientListensToCounts) {
+TEST_F(LimitsTest, SubscriptionsCountAsClientMemory) {
   const size_t before = session_.memory_bytes();
   for (int i = 0; i < 1000; ++i) {
     say(session_, "SUBSCRIBE " + std::string(1000, 'c') + std::to_string(i));
@@ -243,7 +243,7 @@ TEST_F(LimitsTest, WhatAClientListensToCounts) {
   EXPECT_LT(session_.memory_bytes(), before + 64'000);
 }
 
-TEST_F(LimitsTest, TheLargestClientGoesWhereAllTakeTooMuch) {
+TEST_F(LimitsTest, TheLargestClientIsEvicted) {
   Session& small = worker_.connect();
   Session& large = worker_.connect();
   Session& protected_one = worker_.connect();
@@ -278,7 +278,7 @@ TEST_F(LimitsTest, TheLargestClientGoesWhereAllTakeTooMuch) {
   EXPECT_FALSE(protected_one.killed());
 }
 
-TEST(EvictionTest, IsOfTheLargestOfAllWorkers) {
+TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
   SessionSettings settings;
   SharedCounters counters;
   SessionHub here(settings, counters, 1);
@@ -319,7 +319,7 @@ TEST(ClientMemoryTest, SumsAndKnowsTheLargestClass) {
   EXPECT_EQ(memory.largest_class(), 0U);
 }
 
-TEST(InputQueueTest, GivesBackWhatCameInOrderAndItsMemory) {
+TEST(InputQueueTest, PreservesOrderAndReleasesMemory) {
   InputQueue queue;
   std::string put;
   std::string taken;

@@ -88,7 +88,7 @@ TEST_F(OkMovesTest, MsetnxSetsAllKeysOrNone) {
   EXPECT_EQ(say(session_, "MGET a b c"), "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$-1\r\n");
 }
 
-TEST_F(OkMovesTest, RestoreMakesWhatDumpToldAgain) {
+TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
   say(session_, "SET a some-value");
   const Reply dump = parsed(say(session_, "DUMP a"));
   EXPECT_EQ(talk(session_, request({"RESTORE", "b", "0", dump.text})), "+OK\r\n");
@@ -99,7 +99,7 @@ TEST_F(OkMovesTest, RestoreMakesWhatDumpToldAgain) {
   EXPECT_EQ(say(session_, "TTL b"), ":5\r\n");
 }
 
-/// As DUMP answered before it spoke Redis's form.
+/// Builds a DUMP payload in Kindred's legacy format.
 std::string old_payload(uint8_t type, std::string_view contents) {
   std::string payload = "KDmp";
   ByteWriter writer(&payload);

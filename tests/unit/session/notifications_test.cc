@@ -57,7 +57,7 @@ DEL other
 
 class LikeRedisNotificationsTest : public LikeRedisTest {};
 
-TEST_F(LikeRedisNotificationsTest, ChangesArePublishedAsThere) {
+TEST_F(LikeRedisNotificationsTest, EventsMatchRedis) {
   redis_->talk(connection_, line("CONFIG SET notify-keyspace-events KEA"));
   worker_.settings().notify_events = *parse_event_classes("KEA");
   Session& listener = worker_.connect();
@@ -84,7 +84,7 @@ class NotificationsTest : public OkTest {
     worker_.settings().notify_events = *parse_event_classes(letters);
     say(listener_, "PSUBSCRIBE __key*__:*");
   }
-  /// What the listener has heard since, as channel and message, a line each.
+  /// Returns the subscriber's new messages, one channel and message per line.
   std::string heard() {
     worker_.hub().resume();
     std::string text;
@@ -99,7 +99,7 @@ class NotificationsTest : public OkTest {
   Session& listener_ = worker_.connect();
 };
 
-TEST_F(NotificationsTest, NothingIsToldUnlessItIsAskedFor) {
+TEST_F(NotificationsTest, AreOffByDefault) {
   notify("");
   say(session_, "SET k v");
   notify("A");
@@ -110,7 +110,7 @@ TEST_F(NotificationsTest, NothingIsToldUnlessItIsAskedFor) {
   EXPECT_EQ(heard(), "__keyevent@0__:expire k\n");
 }
 
-TEST_F(NotificationsTest, RenameTellsBothKeys) {
+TEST_F(NotificationsTest, RenameReportsBothKeys) {
   notify("E$g");
   say(session_, "SET k v");
   say(session_, "RENAME k other");
@@ -119,14 +119,14 @@ TEST_F(NotificationsTest, RenameTellsBothKeys) {
             "__keyevent@0__:rename_to other\n");
 }
 
-TEST_F(NotificationsTest, TheStoresOwnWritesAreTold) {
+TEST_F(NotificationsTest, TheStoresOwnWritesAreReported) {
   notify("E$g");
   const std::string context = parsed(say(session_, "DPUT k \"\" v")).text;
   say(session_, "DDEL k " + context);
   EXPECT_EQ(heard(), "__keyevent@0__:dput k\n__keyevent@0__:ddel k\n");
 }
 
-TEST_F(NotificationsTest, StepsOfAWatchedTransactionAreTold) {
+TEST_F(NotificationsTest, StepsOfAWatchedTransactionAreReported) {
   notify("E$g");
   say(session_, "WATCH k");
   static_cast<void>(talk(session_, line("MULTI") + line("SET k 1") + line("SET k 2 NX") +
@@ -134,7 +134,7 @@ TEST_F(NotificationsTest, StepsOfAWatchedTransactionAreTold) {
   EXPECT_EQ(heard(), "__keyevent@0__:set k\n__keyevent@0__:incrby k\n");
 }
 
-TEST(NotificationsOfUnknownOutcomesTest, AreNotMade) {
+TEST(NotificationsOfUnknownOutcomesTest, AreNotPublished) {
   Notifications notifications;
   Outcome unknown;
   unknown.code = OutcomeCode::kNoQuorumWrite;

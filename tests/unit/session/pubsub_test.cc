@@ -111,7 +111,7 @@ TEST_F(PubsubTest, MessagesReachChannelsAndPatternsThatMatch) {
   EXPECT_EQ(sent(session_), "");
 }
 
-TEST_F(PubsubTest, Resp3GetsPushesAndMayAskAllTheSame) {
+TEST_F(PubsubTest, Resp3SubscribersCanRunCommands) {
   say(session_, "HELLO 3");
   EXPECT_EQ(say(session_, "SUBSCRIBE news"), ">3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n");
   EXPECT_EQ(say(session_, "GET none"), "_\r\n");
@@ -119,7 +119,7 @@ TEST_F(PubsubTest, Resp3GetsPushesAndMayAskAllTheSame) {
   EXPECT_EQ(sent(session_), ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
 }
 
-TEST_F(PubsubTest, MessagesComeAlsoWhereRepliesAreOff) {
+TEST_F(PubsubTest, MessagesComeAlsoIfRepliesAreOff) {
   say(session_, "HELLO 3");
   say(session_, "CLIENT REPLY OFF");
   EXPECT_EQ(say(session_, "SUBSCRIBE news"), ">3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n");
@@ -128,7 +128,7 @@ TEST_F(PubsubTest, MessagesComeAlsoWhereRepliesAreOff) {
   EXPECT_EQ(say(session_, "PING"), "");
 }
 
-TEST_F(PubsubTest, OneWhoPublishesToItselfGetsMessageAndReplyWhole) {
+TEST_F(PubsubTest, PublishingToOneselfDeliversMessageAndReply) {
   say(session_, "HELLO 3");
   say(session_, "SUBSCRIBE news");
   EXPECT_EQ(say(session_, "PUBLISH news hi"),
@@ -143,7 +143,7 @@ TEST_F(PubsubTest, MessagesWaitForTheEndOfATransaction) {
             ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
 }
 
-TEST_F(PubsubTest, WhoIsGoneOrResetListensNoMore) {
+TEST_F(PubsubTest, DisconnectAndResetUnsubscribe) {
   say(session_, "SUBSCRIBE news");
   say(session_, "RESET");
   EXPECT_EQ(say(other_, "PUBLISH news hi"), ":0\r\n");
@@ -154,7 +154,7 @@ TEST_F(PubsubTest, WhoIsGoneOrResetListensNoMore) {
   EXPECT_EQ(say(other_, "PUBSUB NUMPAT"), ":0\r\n");
 }
 
-TEST_F(PubsubTest, WhoDoesNotReadIsLetGo) {
+TEST_F(PubsubTest, ASlowSubscriberIsDisconnected) {
   worker_.settings().pubsub_output_limit.hard_bytes = 1000;
   say(session_, "SUBSCRIBE news");
   const std::string message(600, 'x');
@@ -164,7 +164,7 @@ TEST_F(PubsubTest, WhoDoesNotReadIsLetGo) {
   EXPECT_TRUE(session_.killed());
 }
 
-TEST_F(PubsubTest, ChannelsOfSeveralClientsAreToldOnce) {
+TEST_F(PubsubTest, ChannelsOfSeveralClientsAreReportedOnce) {
   say(session_, "SUBSCRIBE a b");
   Session& third = worker_.connect();
   say(third, "SUBSCRIBE b");
@@ -172,7 +172,7 @@ TEST_F(PubsubTest, ChannelsOfSeveralClientsAreToldOnce) {
   EXPECT_EQ(say(other_, "PUBSUB NUMSUB b none"), "*4\r\n$1\r\nb\r\n:2\r\n$4\r\nnone\r\n:0\r\n");
 }
 
-TEST_F(PubsubTest, ListenersShowInClientList) {
+TEST_F(PubsubTest, SubscribersShowInClientList) {
   say(session_, "SUBSCRIBE a b");
   const std::string list = parsed(say(other_, "CLIENT LIST TYPE pubsub")).text;
   EXPECT_NE(list.find(" flags=P db=0 sub=2 psub=0 ssub=0 "), std::string::npos) << list;

@@ -36,7 +36,7 @@ int free_port() {
   return bound ? ntohs(address.sin_port) : 0;
 }
 
-/// Reads from `pipe` until `text` was said; false where the other end closes first.
+/// Reads from `pipe` until `text` appears. Returns false if the pipe closes first.
 bool wait_for_text(int pipe, std::string_view text) {
   std::string said;
   std::array<char, 4096> bytes;
@@ -70,7 +70,7 @@ std::unique_ptr<RedisProcess> RedisProcess::start() {
   }
   close(pipe_ends[1]);
   const bool ready = pid > 0 && wait_for_text(pipe_ends[0], "Ready to accept connections");
-  // The log's end stays open in the child's hands only; what it says from now on is not read.
+  // Later child processes must not inherit the log pipe. The rest of the log is not read.
   fcntl(pipe_ends[0], F_SETFD, FD_CLOEXEC);
   if (!ready) {
     close(pipe_ends[0]);

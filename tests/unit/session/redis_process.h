@@ -8,19 +8,18 @@
 
 namespace kindred {
 
-/// A redis-server of this machine on a free loopback port, without files. Ends with the object.
+/// Runs redis-server on a free loopback port without persistence. The destructor stops it.
 class RedisProcess {
  public:
-  /// Null where redis-server is not installed or does not start.
+  /// Returns null if redis-server is not installed or fails to start.
   static std::unique_ptr<RedisProcess> start();
   ~RedisProcess();
   RedisProcess(const RedisProcess&) = delete;
   RedisProcess& operator=(const RedisProcess&) = delete;
 
-  /// Opens a connection; its number.
+  /// Opens a connection and returns a handle for `talk()`.
   int connect();
-  /// What the server says to `request` on `connection`: so many replies, or less within two
-  /// seconds.
+  /// Sends `request` and returns `replies` replies, or fewer after a two-second timeout.
   std::string talk(int connection, std::string_view request, size_t replies = 1);
 
  private:

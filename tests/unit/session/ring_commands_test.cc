@@ -4,7 +4,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// What RING tells. How rings change is tested where that is done.
+// Tests the replies of RING. The membership tests cover the ring changes themselves.
 
 namespace kindred {
 namespace {
@@ -46,7 +46,7 @@ TEST_F(RingCommandsTest, TheSameFieldsInResp3) {
   }
 }
 
-TEST_F(RingCommandsTest, OwnersAreListedForEachPartition) {
+TEST_F(RingCommandsTest, ReplicasAreListedForEachPartition) {
   const Reply reply = parsed(say(session_, "RING OWNERS"));
   ASSERT_EQ(reply.elements.size(), 16U);
   const Reply& last = reply.elements[15];
@@ -56,12 +56,12 @@ TEST_F(RingCommandsTest, OwnersAreListedForEachPartition) {
   EXPECT_EQ(last.find("nodes")->elements.at(0).text, "ok");
 }
 
-TEST_F(RingCommandsTest, NothingOnItsWayIsAnEmptyArray) {
+TEST_F(RingCommandsTest, NoTransfersGivesAnEmptyArray) {
   EXPECT_EQ(say(session_, "RING TRANSFERS"), "*0\r\n");
   EXPECT_EQ(say(session_, "RING HINTS"), "*0\r\n");
 }
 
-TEST_F(RingCommandsTest, HelpAndErrorsAreThoseOfContainers) {
+TEST_F(RingCommandsTest, HelpAndSubcommandErrors) {
   EXPECT_EQ(say(session_, "RING NOSUCH"), "-ERR unknown subcommand 'NOSUCH'. Try RING HELP.\r\n");
   EXPECT_EQ(say(session_, "RING PREFLIST"),
             "-ERR wrong number of arguments for 'ring|preflist' command\r\n");
@@ -81,7 +81,7 @@ class RingRepairTest : public testing::Test {
   Session& session_ = worker_.connect();
 };
 
-TEST_F(RingRepairTest, TellsOfEachPartitionInOrder) {
+TEST_F(RingRepairTest, ReportsEachPartitionInOrder) {
   receive(session_, line("RING REPAIR"));
   EXPECT_EQ(worker_.service().repairs().back().second, std::nullopt);
   answer({{9, false, 1, 20, 3, 700}, {4, true, 2, 0, 0, 128}});
@@ -101,10 +101,10 @@ TEST_F(RingRepairTest, AsksForTheOneThatIsNamed) {
   receive(session_, line("RING REPAIR 15"));
   EXPECT_EQ(worker_.service().repairs().back().second, 15U);
   answer({});
-  EXPECT_EQ(sent(session_), "-ERR this node holds no copy of partition 15; those that do: ok\r\n");
+  EXPECT_EQ(sent(session_), "-ERR this node holds no replica of partition 15; run the command on one of: ok\r\n");
 }
 
-TEST_F(RingRepairTest, MistakesAreNamed) {
+TEST_F(RingRepairTest, ErrorsAreNamed) {
   EXPECT_EQ(say(session_, "RING REPAIR 16"), "-ERR partitions are numbered from 0 to 15\r\n");
   EXPECT_EQ(say(session_, "RING REPAIR -1"), "-ERR partitions are numbered from 0 to 15\r\n");
   EXPECT_EQ(say(session_, "RING REPAIR x"), "-ERR value is not an integer or out of range\r\n");
@@ -114,7 +114,7 @@ TEST_F(RingRepairTest, MistakesAreNamed) {
 
 using RingBackupTest = RingRepairTest;
 
-TEST_F(RingBackupTest, TellsWhatCameOfItAtEachMember) {
+TEST_F(RingBackupTest, ReportsEachMembersResult) {
   receive(session_, line("RING BACKUP monday"));
   const auto& [token, request] = worker_.service().backups().back();
   EXPECT_EQ(request.name, "monday");
@@ -130,7 +130,7 @@ TEST_F(RingBackupTest, TellsWhatCameOfItAtEachMember) {
   EXPECT_EQ(reply.elements[1].find("result")->text, "it is down");
 }
 
-TEST_F(RingBackupTest, ANameIsNoPath) {
+TEST_F(RingBackupTest, RejectsPathsAsNames) {
   for (const char* name : {"a/b", "..", ".hidden", "a*"}) {
     EXPECT_TRUE(
         say(session_, "RING BACKUP " + std::string(name)).starts_with("-ERR a backup's name"));
@@ -156,7 +156,7 @@ TEST_F(RingChangesTest, AStagedChangeIsOk) {
   EXPECT_EQ(sent(session_), "+OK\r\n");
 }
 
-TEST_F(RingChangesTest, OneThatIsCommittedTellsItsEpoch) {
+TEST_F(RingChangesTest, ACommitReturnsItsEpoch) {
   receive(session_, line("RING JOIN 127.0.0.1:17002 now"));
   EXPECT_EQ(asked().kind, RingRequest::kJoin);
   EXPECT_EQ(asked().node, "127.0.0.1:17002");
@@ -179,7 +179,7 @@ TEST_F(RingChangesTest, ForceAndNowMayComeInAnyOrderAfterTheNodes) {
   EXPECT_EQ(sent(session_), "-NOMAJORITY 1 of 3 members answered\r\n");
 }
 
-TEST_F(RingChangesTest, LeaveMeansThisNodeWhereNoneIsNamed) {
+TEST_F(RingChangesTest, LeaveMeansThisNodeIfNoneIsNamed) {
   receive(session_, line("RING LEAVE NOW"));
   EXPECT_EQ(asked().node, "");
   EXPECT_TRUE(asked().now);
@@ -210,7 +210,7 @@ TEST_F(RingCommandsTest, NothingStagedIsAnEmptyPlan) {
   EXPECT_EQ(say(session_, "RING PLAN"), "*0\r\n");
 }
 
-TEST(PreferenceList, AMovingPartitionShowsWhoArrivesAndWhoDeparts) {
+TEST(PreferenceList, ShowsIncomingAndOutgoingReplicas) {
   ClusterDocument cluster;
   for (NodeId id = 1; id <= 5; ++id) {
     Member member;

@@ -5,7 +5,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// Walks over the whole store.
+// Tests SCAN, KEYS and RANDOMKEY.
 
 namespace kindred {
 namespace {
@@ -98,7 +98,7 @@ class SlowScanTest : public testing::Test {
  protected:
   static constexpr uint64_t kStartMs = 1'700'000'000'000;
 
-  /// Answers the last page after `ms`, and goes on at `cursor`.
+  /// Advances the clock by `ms` and answers the latest page request with `cursor`.
   void answer_after(uint64_t ms, uint64_t cursor) {
     now_ms_ += ms;
     worker_.service().set_now_ms(now_ms_);

@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-/// A node that takes questions and answers when the test says so, in the order it says.
+/// A fake node that records operations, so that a test can complete them in any order.
 class ScriptedService final : public NodeService {
  public:
   struct Asked {
@@ -26,7 +26,7 @@ class ScriptedService final : public NodeService {
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
   size_t prefetches() const { return prefetches_; }
 
-  /// Answers question number `index`, counted from the first ever.
+  /// Completes the operation at `index` in submission order.
   void answer(size_t index, Outcome outcome = {}) {
     client_.operation_done(asked_[index].token, std::move(outcome));
   }
@@ -145,7 +145,7 @@ class ScriptedService final : public NodeService {
   std::shared_ptr<const ClusterDocument> cluster() override {
     return renewed_ != nullptr ? renewed_ : inner_.cluster();
   }
-  /// From now on the cluster's document is another one, which says the same.
+  /// Replaces the cluster configuration with an equal copy.
   void renew_document() { renewed_ = std::make_shared<ClusterDocument>(*cluster()); }
   NodeId self() override { return inner_.self(); }
   std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }

@@ -5,7 +5,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// Procedures on a node that answers late. Their replies are compared with Redis elsewhere.
+// Tests scripts and transactions with delayed results. Other tests compare replies with Redis.
 
 namespace kindred {
 namespace {

@@ -1,4 +1,4 @@
-// Client-side caching where answers and changes cross.
+// Tests races between replies and invalidations in client-side caching.
 #include <string>
 
 #include "tests/unit/session/harness.h"
@@ -31,7 +31,7 @@ class TrackingTest : public testing::Test {
   Session& session_ = worker_.connect();
 };
 
-TEST_F(TrackingTest, AChangeIsToldBehindAReplyThatMayBeOlder) {
+TEST_F(TrackingTest, InvalidationFollowsAPossiblyStaleReply) {
   change("k");
   EXPECT_EQ(told(), "");
   worker_.service().answer_value(0, "old");
@@ -40,7 +40,7 @@ TEST_F(TrackingTest, AChangeIsToldBehindAReplyThatMayBeOlder) {
   EXPECT_EQ(told(), "") << "it has not read it again";
 }
 
-TEST_F(TrackingTest, AChangeBetweenAScriptsReadAndItsCommandIsTold) {
+TEST_F(TrackingTest, AChangeBetweenAScriptsReadAndItsCommandIsReported) {
   worker_.service().answer_value(0, "old");
   change("k");
   told();
@@ -61,7 +61,7 @@ TEST_F(TrackingTest, ASlowReplyKeepsNoCacheStale) {
   EXPECT_EQ(told(), "$3\r\nold\r\n" + kDropK);
 }
 
-TEST_F(TrackingTest, WhatWasDroppedInDoubtIsStillTracked) {
+TEST_F(TrackingTest, KeysInvalidatedAsAPrecautionStayTracked) {
   worker_.service().answer_value(0, "old");
   worker_.hub().hear({{}, {}, {}, /*all_keys=*/true}, true);
   EXPECT_EQ(told(), "$3\r\nold\r\n" + kDropAll);

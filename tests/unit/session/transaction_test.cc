@@ -1,7 +1,7 @@
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
-// MULTI and EXEC on a node that answers late. What they reply is compared with Redis elsewhere.
+// Tests MULTI and EXEC with delayed results. Other tests compare replies with Redis.
 
 namespace kindred {
 namespace {
@@ -9,7 +9,7 @@ namespace {
 class TransactionTest : public testing::Test {
  protected:
   size_t asked() { return worker_.service().asked().size(); }
-  /// Makes the queue run command by command, and forgets its procedure.
+  /// Rolls back the transaction's atomic attempt, so that its commands run one by one.
   void roll_back() {
     ASSERT_EQ(asked(), 1U);
     ProcedureResult result;
@@ -21,7 +21,7 @@ class TransactionTest : public testing::Test {
     worker_.hub().begin_turn();
     worker_.hub().resume();
   }
-  /// Of the workers, to the question that was asked last: how many clients heard a message.
+  /// Completes the latest PUBLISH with a receiver count of zero.
   void answer_publish() {
     worker_.hub().keys_done(worker_.service().other_tokens().back(), {"0"});
     worker_.hub().resume();
@@ -62,7 +62,7 @@ TEST_F(TransactionTest, CommandsThatShareAKeyKeepTheirOrder) {
   EXPECT_EQ(keys, "ababca");
 }
 
-TEST_F(TransactionTest, WhatHasNoKeyWaitsForAllAndIsWaitedFor) {
+TEST_F(TransactionTest, KeylessCommandsAreBarriers) {
   receive(session_, line("MULTI") + line("SET a 1") + line("PUBLISH news a") + line("SET b 2") +
                         line("DBSIZE") + line("SET c 3") + line("SPUBLISH news c") + line("EXEC"));
   roll_back();
@@ -109,7 +109,7 @@ TEST_F(TransactionTest, ArgumentsOutliveTheRead) {
   EXPECT_EQ(worker_.service().asked()[1].value, "second");
 }
 
-/// More than may be in flight, so that some of it is still to be asked for.
+/// Uses transactions that exceed the in-flight limit, so some commands are not yet submitted.
 class LongTransactionTest : public TransactionTest {
  protected:
   static constexpr size_t kInFlight = 4;
@@ -127,7 +127,7 @@ class LongTransactionTest : public TransactionTest {
     }
     return queue;
   }
-  /// All that is asked for, and what comes of it.
+  /// Completes all operations, including those submitted as a result.
   void answer_all() {
     while (answered_ < asked()) {
       answer(answered_++);
@@ -227,7 +227,7 @@ TEST_F(TransactionTest, AWriteOfSeveralStepsIsFinishedWithoutItsClient) {
   EXPECT_EQ(worker_.connect().id().index, 0U);
 }
 
-TEST_F(TransactionTest, ALongQueueLetsOthersHaveTheirTurn) {
+TEST_F(TransactionTest, ALongTransactionYields) {
   receive(session_, line("MULTI"));
   for (int i = 0; i < 3000; ++i) {
     receive(session_, line("PING"));
@@ -294,7 +294,7 @@ TEST_F(TransactionTest, AQueueIsNoLargerThanTheBufferItCameThrough) {
   EXPECT_EQ(sent(session_), "+PONG\r\n");
 }
 
-TEST_F(TransactionTest, ABrokenQueueKeepsNoMore) {
+TEST_F(TransactionTest, AnAbortedTransactionStopsQueueing) {
   receive(session_, line("MULTI") + line("NOSUCH") + line("SET a 1"));
   EXPECT_EQ(session_.transaction().size(), 0U);
   receive(session_, line("EXEC"));

@@ -9,7 +9,7 @@
 namespace kindred {
 namespace {
 
-// Each line by the one connection; lines that begin with '>' by another one.
+// Lines that start with '>' are sent on a second connection.
 constexpr std::string_view kWatched = R"(
 SET k 1
 WATCH k
@@ -179,7 +179,7 @@ EXEC
 MGET {t}a {t}b
 )";
 
-// A transaction on keys of one partition, which runs as one.
+// These transactions use keys of one partition and run atomically.
 constexpr std::string_view kOfOnePartition = R"(
 FLUSHALL
 MSET {t}a abc {t}b xyz
@@ -323,7 +323,7 @@ TEST_F(LikeRedisWatchTest, Watched) {
   }
 }
 
-TEST_F(LikeRedisWatchTest, AKeyThatExpiresHasMoved) {
+TEST_F(LikeRedisWatchTest, ExpiryCountsAsAChange) {
   uint64_t now_ms = 1'700'000'000'000;
   worker_.service().set_now_ms(now_ms);
   say(session_, "SET k v PX 50");
@@ -336,7 +336,7 @@ TEST_F(LikeRedisWatchTest, AKeyThatExpiresHasMoved) {
 class WatchTest : public testing::Test {
  protected:
   std::vector<ScriptedService::Asked>& asked() { return worker_.service().asked(); }
-  /// WATCH k, answered; the session goes on.
+  /// Sends the WATCH command `text` and answers its reads with the value "5".
   void watch(std::string_view text) {
     receive(session_, line(text));
     while (answered_ < asked().size()) {
@@ -366,7 +366,7 @@ TEST_F(WatchTest, TheQueueIsOneOperation) {
   EXPECT_EQ(sent(session_), "+PONG\r\n");
 }
 
-TEST_F(WatchTest, AnUnknownOutcomeIsTheWholeTransactions) {
+TEST_F(WatchTest, AnUnknownOutcomeCoversTheWholeTransaction) {
   watch("WATCH k");
   receive(session_, line("MULTI") + line("INCR k") + line("EXEC"));
   static_cast<void>(sent(session_));
@@ -427,7 +427,7 @@ TEST_F(WatchTest, AQueueThatTheLeaderRefusesDoesNotRunKeyByKey) {
   EXPECT_EQ(asked().size(), 1U);
 }
 
-TEST_F(WatchTest, WhatTheUserMayNotRunIsNoPartOfIt) {
+TEST_F(WatchTest, ForbiddenCommandsAreExcluded) {
   receive(session_, line("MULTI") + line("SET {t}a 1") + line("GET {t}a") + line("APPEND {t}a 2"));
   auto users = std::make_shared<Users>(worker_.hub().users());
   User user = users->default_user();

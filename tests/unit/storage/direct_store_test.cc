@@ -45,7 +45,7 @@ TEST_F(DirectStoreTest, LoadsWhatWasStored) {
   EXPECT_EQ(load("k"), "two");
 }
 
-TEST_F(DirectStoreTest, TellsOfARefusedWrite) {
+TEST_F(DirectStoreTest, ReportsARefusedWrite) {
   plan_->fail_next(plugins::EngineCall::kApply, 1,
                    {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", "one", 1), StoreStatus::kFailed);
@@ -53,7 +53,7 @@ TEST_F(DirectStoreTest, TellsOfARefusedWrite) {
   EXPECT_EQ(load("k"), "(none)");
 }
 
-TEST_F(DirectStoreTest, PutsADamagedRecordAside) {
+TEST_F(DirectStoreTest, QuarantinesACorruptRecord) {
   const KeyRef key = make_key("k", kTestPartitions);
   std::string record = record_of(key, "one", 1);
   record.back() ^= 1;
@@ -84,7 +84,7 @@ TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
   std::string after;
   for (StoreToken token = 1; token < 10; ++token) {
     store_->read_range(range, token);
-    EXPECT_TRUE(client.ranges.empty());  // never from within the call
+    EXPECT_TRUE(client.ranges.empty());  // Results are never delivered synchronously.
     ASSERT_TRUE(store_->deliver(client));
     const RecordingClient::Range page = client.ranges.back();
     client.ranges.clear();
@@ -106,7 +106,7 @@ TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
   EXPECT_FALSE(store_->deliver(client));
 }
 
-TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralTurns) {
+TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
   const std::vector<std::string> layers = {"few:*"};
   const KeyPartitions partitions(kTestPartitions, layers);
   store_->set_partitions(partitions);
@@ -139,7 +139,7 @@ TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralTurns) {
   EXPECT_EQ(page.keys.size(), few.size());
 }
 
-TEST_F(DirectStoreTest, LeavesValuesOutWhereAsked) {
+TEST_F(DirectStoreTest, LeavesValuesOutIfAsked) {
   ASSERT_EQ(store("k", "long value", 1), StoreStatus::kDone);
   const KeyRef key = make_key("k", kTestPartitions);
   FetchRange range;
@@ -156,7 +156,7 @@ TEST_F(DirectStoreTest, LeavesValuesOutWhereAsked) {
   EXPECT_EQ(client.ranges[0].values, std::vector<std::string>{""});
 }
 
-TEST_F(DirectStoreTest, AHintAndTheCopyAreTwoKeys) {
+TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
   KeyRef hint = make_key("k", kTestPartitions);
   hint.hint_for = 9;
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);

@@ -15,7 +15,7 @@ using Keys = std::vector<std::string>;
 
 class LargeWritesTest : public testing::Test {
  protected:
-  /// As a store does: past them where they don't take it.
+  /// Offers a write to `LargeWrites`, as a store does. A write that is not accepted bypasses it.
   void write(const std::string& key, size_t bytes) {
     const std::string record(bytes, 'r');
     GroupedWrite write;
@@ -27,7 +27,7 @@ class LargeWritesTest : public testing::Test {
       grouped_.insert(key);
     }
   }
-  /// The keys of what may go to the engine by itself.
+  /// Returns the keys of the large writes that are ready to go to the engine.
   Keys go_on() {
     Keys keys;
     for (const GroupedWrite* large :
@@ -42,7 +42,7 @@ class LargeWritesTest : public testing::Test {
     EXPECT_EQ(writes_.take(under_way_.front()).size(), 1U);
     under_way_.erase(under_way_.begin());
   }
-  /// What has come to the group since the last call.
+  /// Returns the keys added to the write group since the last call.
   Keys grouped() {
     Keys keys;
     for (; seen_ < group_.size(); ++seen_) {
@@ -58,7 +58,7 @@ class LargeWritesTest : public testing::Test {
   std::vector<const GroupedWrite*> under_way_;
 };
 
-TEST_F(LargeWritesTest, OnlyItsOwnKeysWritesWaitForALargeOne) {
+TEST_F(LargeWritesTest, ALargeWriteBlocksOnlyItsKey) {
   write("a", kLargeBytes);
   write("b", 10);
   write("a", 10);
@@ -68,7 +68,7 @@ TEST_F(LargeWritesTest, OnlyItsOwnKeysWritesWaitForALargeOne) {
   EXPECT_EQ(go_on(), Keys()) << "it is under way";
   EXPECT_EQ(grouped(), Keys());
   finish_first();
-  grouped_ = {"a"};  // where go_on() puts the small one
+  grouped_ = {"a"};  // `go_on()` adds the small write to the group.
   EXPECT_EQ(go_on(), Keys()) << "the last one waits for that";
   EXPECT_EQ(grouped(), Keys{"a"});
   grouped_.clear();
@@ -77,7 +77,7 @@ TEST_F(LargeWritesTest, OnlyItsOwnKeysWritesWaitForALargeOne) {
   EXPECT_TRUE(writes_.empty());
 }
 
-TEST_F(LargeWritesTest, ShowTheLastOfEachKey) {
+TEST_F(LargeWritesTest, ReturnsTheLatestWritePerKey) {
   write("a", kLargeBytes);
   write("a", 10);
   EXPECT_EQ(writes_.find("a")->record.size(), 10U);
@@ -96,7 +96,7 @@ TEST_F(LargeWritesTest, ARangeWaitsForWhatCameBeforeItAndForNothingElse) {
   EXPECT_EQ(group_.ranges[0].token, 7U);
 }
 
-TEST_F(LargeWritesTest, WhatHasNotGoneLeavesInItsOrder) {
+TEST_F(LargeWritesTest, PendingWritesDrainInOrder) {
   write("a", kLargeBytes);
   EXPECT_EQ(go_on(), Keys{"a"});
   write("a", 10);

@@ -39,8 +39,8 @@ std::string stored_name(const KeyRef& key) {
   return stored;
 }
 
-// All kinds of records: a copy whose round mark is left behind is taken for older than it is, and
-// emptied of what was salvaged.
+// Salvage must keep every kind of record. A replica without its reaping round mark would look
+// stale, and its salvaged data would be erased.
 TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
   const KeyRef record = make_key("key", kPartitions);
   KeyRef hint = record;

@@ -33,7 +33,8 @@ class SavedCopiesTest : public testing::Test {
     std::filesystem::remove_all(root_);
   }
 
-  /// Every second copy, each with as many keys that have expired as its partition's number.
+  /// Saves the replicas of even partitions. Each has an expired key count equal to its partition
+  /// number.
   void save(uint64_t id) {
     const plugins::Status status = save_copies(*engine_, {id, kPartitions, 3},
                                                [](uint16_t partition) -> std::optional<SavedCopy> {
@@ -64,7 +65,7 @@ class SavedCopiesTest : public testing::Test {
   std::unique_ptr<plugins::Engine> engine_;
 };
 
-TEST_F(SavedCopiesTest, WhatWasSavedIsThereUntilItIsDropped) {
+TEST_F(SavedCopiesTest, SavedDataRemainsUntilDropped) {
   EXPECT_FALSE(take());
   save(7);
   const std::optional<SaveMark> mark = take();
@@ -77,15 +78,16 @@ TEST_F(SavedCopiesTest, WhatWasSavedIsThereUntilItIsDropped) {
   EXPECT_FALSE(has_copy(*mark, 2));
 }
 
-// A crash after the start: what was written since is in the engine and not in what was saved.
-TEST_F(SavedCopiesTest, AMarkServesOneStart) {
+// After a crash the saved summaries would lack the writes made since startup, so they must not be
+// reused.
+TEST_F(SavedCopiesTest, AMarkIsValidForOneStartup) {
   save(7);
   EXPECT_TRUE(take());
   EXPECT_FALSE(take());
 }
 
-// Copies that an earlier save left behind are not believed under a later mark.
-TEST_F(SavedCopiesTest, CopiesOfAnotherSaveAreNotTaken) {
+// Replica summaries from an earlier save are ignored under a later save's mark.
+TEST_F(SavedCopiesTest, ReplicasOfAnotherSaveAreNotTaken) {
   save(7);
   const std::optional<SaveMark> mark = take();
   ASSERT_TRUE(mark);
@@ -95,7 +97,7 @@ TEST_F(SavedCopiesTest, CopiesOfAnotherSaveAreNotTaken) {
   EXPECT_FALSE(has_copy(other, 4));
 }
 
-TEST_F(SavedCopiesTest, ADamagedMarkIsTakenAwayAndNotBelieved) {
+TEST_F(SavedCopiesTest, ACorruptMarkIsDiscarded) {
   save(7);
   std::string bytes;
   ASSERT_TRUE(engine_->get(save_mark_key(), &bytes).ok());
@@ -116,11 +118,11 @@ TEST_F(SavedCopiesTest, OnlyUnderTheSameRingSizeAndFlush) {
   EXPECT_FALSE(fits({1, 4, 3}, document));
 }
 
-// Nobody else writes there, and what is taken away stays away.
-TEST_F(SavedCopiesTest, OnlyWhereTheEngineSyncsAndIsTheNodesOwn) {
+// Saving requires an engine that has no other writers and whose deletions are durable.
+TEST_F(SavedCopiesTest, RequiresAnExclusiveEngineThatSyncs) {
   EXPECT_TRUE(can_save_copies(engine_->capabilities()));
   plugins::Capabilities capabilities = engine_->capabilities();
-  capabilities.can_sync = false;  // as redis, whose data others may write
+  capabilities.can_sync = false;  // This resembles the redis engine, which others can write to.
   EXPECT_FALSE(can_save_copies(capabilities));
   capabilities = engine_->capabilities();
   capabilities.thread_bound = true;

@@ -11,8 +11,8 @@
 
 namespace kindred {
 
-/// An engine that may block and syncs at will: keeps records in a map and the durability of each
-/// batch.
+/// A fake blocking engine that supports syncing. It keeps records in a map and records the
+/// durability of each batch.
 class SlowEngine final : public plugins::Engine {
  public:
   plugins::Capabilities capabilities() const override {

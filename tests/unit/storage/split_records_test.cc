@@ -25,8 +25,8 @@ using plugins::WriteBatch;
 
 constexpr ActorId kActor = 7;
 
-/// One engine for several that come after each other, as a directory is; with a lock, as an engine
-/// that many threads may use has one.
+/// A thread-safe wrapper that lets successive stores share one engine, as if they reopened a
+/// directory.
 class SharedEngine final : public plugins::Engine {
  public:
   explicit SharedEngine(std::shared_ptr<plugins::Engine> engine) : engine_(std::move(engine)) {}
@@ -39,7 +39,7 @@ class SharedEngine final : public plugins::Engine {
     const std::lock_guard lock(mutex());
     return engine_->apply(batch, durability);
   }
-  /// Not of one moment: the lock is taken for each record.
+  /// The scan is not a snapshot, because the lock is released between records.
   plugins::Status scan(std::string_view begin, std::string_view end,
                        plugins::ScanVisitor visitor) override {
     std::string from(begin);
@@ -118,7 +118,7 @@ class SplitRecordsTest : public testing::Test {
     EXPECT_TRUE(records_->apply(batch, plugins::Durability::kNone).ok());
   }
 
-  /// Takes the first elements off and adds others.
+  /// Adds a change to `batch` that removes the first `removed` elements and adds `added` new ones.
   static void add_change(std::string_view name, State* state, size_t removed, size_t added,
                          WriteBatch* batch) {
     std::vector<Dot> gone;
@@ -176,7 +176,7 @@ class SplitRecordsTest : public testing::Test {
   std::unique_ptr<SplitRecords> records_;
 };
 
-TEST_F(SplitRecordsTest, KeepsFewElementsAsTheyCome) {
+TEST_F(SplitRecordsTest, SmallCollectionsAreNotSplit) {
   put("k", many(255));
   EXPECT_EQ(records_->split_count(), 0U);
   EXPECT_EQ(element_records(), 0U);
@@ -196,7 +196,7 @@ TEST_F(SplitRecordsTest, WritesWhatChangesAndReadsAll) {
   EXPECT_EQ(held("k"), state);
 }
 
-TEST_F(SplitRecordsTest, ChangesWhatAnEarlierVersionKeptWhole) {
+TEST_F(SplitRecordsTest, UpdatesLegacyUnsplitRecords) {
   State state = many(400);
   std::string record;
   encode_record(key("k"), state, &record);
@@ -208,7 +208,7 @@ TEST_F(SplitRecordsTest, ChangesWhatAnEarlierVersionKeptWhole) {
 }
 
 TEST_F(SplitRecordsTest, ChangesOfAWholeRecordInOneBatchBuildOnEachOther) {
-  const std::string name(500, 'k');  // too long to be kept in parts
+  const std::string name(500, 'k');  // This key is too long for a split record.
   State state = many(300);
   std::string record;
   encode_record(key(name), state, &record);
@@ -223,7 +223,7 @@ TEST_F(SplitRecordsTest, ChangesOfAWholeRecordInOneBatchBuildOnEachOther) {
   }
 }
 
-TEST_F(SplitRecordsTest, WhatIsWrittenAndDeletedAgainAndAgainDoesNotPileUp) {
+TEST_F(SplitRecordsTest, RepeatedDeletesDoNotAccumulateGarbage) {
   for (Stamp round = 0; round < 5; ++round) {
     put("k", many(2000, 1 + round * 2000));
     put("k", State{});
@@ -231,7 +231,7 @@ TEST_F(SplitRecordsTest, WhatIsWrittenAndDeletedAgainAndAgainDoesNotPileUp) {
   EXPECT_LE(element_records(), 2000U);
 }
 
-TEST_F(SplitRecordsTest, AWholeRecordMendsOneThatLostAnElement) {
+TEST_F(SplitRecordsTest, AWholeRecordRepairsOneThatLostAnElement) {
   put("k", many(300));
   std::string element_key;
   encode_element_key(stored("k"), 1, {5, kActor}, &element_key);
@@ -295,12 +295,12 @@ TEST_F(SplitRecordsTest, ShowsTheSameAsWholeRecordsAndLeavesNothingBehind) {
     put(name, State{});
   }
   for (int i = 0; i < 500; ++i) {
-    put("other", many(1));  // each takes some of what is gone with it
+    put("other", many(1));  // Each write cleans up some deleted elements.
   }
   EXPECT_EQ(element_records(), 0U);
 }
 
-TEST_F(SplitRecordsTest, ReadsEachRecordAsOfOneMoment) {
+TEST_F(SplitRecordsTest, ReadsAreConsistentSnapshots) {
   constexpr size_t kLength = 500;
   State queue = many(kLength);
   put("queue", queue);
@@ -309,7 +309,7 @@ TEST_F(SplitRecordsTest, ReadsEachRecordAsOfOneMoment) {
   std::thread reader([&] {
     while (!is_over) {
       const State seen = held("queue");
-      // After each change it is as long as before, and ends with what its context says.
+      // Every change preserves the length, and the last element must match the context.
       EXPECT_EQ(seen.siblings.size(), kLength);
       EXPECT_EQ(seen.siblings.back().dot.stamp, seen.context.stamp_of(kActor));
       EXPECT_EQ(seen.siblings.front().dot.stamp + kLength - 1, seen.siblings.back().dot.stamp);
@@ -324,7 +324,7 @@ TEST_F(SplitRecordsTest, ReadsEachRecordAsOfOneMoment) {
   EXPECT_EQ(held("queue"), queue);
 }
 
-TEST_F(SplitRecordsTest, StaysAsItWasWhereTheEngineRefuses) {
+TEST_F(SplitRecordsTest, StaysAsItWasIfTheEngineRefuses) {
   const auto plan = std::make_shared<plugins::FaultPlan>();
   auto opened = SplitRecords::open(
       std::make_unique<plugins::FaultEngine>(std::make_unique<SharedEngine>(engine_), plan));
@@ -348,7 +348,7 @@ TEST_F(SplitRecordsTest, LooksUpWhatBecameOfAWriteWithUnknownOutcome) {
     const plugins::Fault fault{plugins::Status(plugins::StatusCode::kIoError), came_through};
     State state = many(300);
     put("k", state);
-    // A change.
+    // Fail an incremental change.
     plan->fail_next(plugins::EngineCall::kApply, 1, fault);
     State changed = state;
     EXPECT_FALSE(change("k", &changed, 2, 0).ok());
@@ -356,7 +356,7 @@ TEST_F(SplitRecordsTest, LooksUpWhatBecameOfAWriteWithUnknownOutcome) {
     EXPECT_EQ(state.siblings.size(), came_through ? 298U : 300U);
     EXPECT_TRUE(change("k", &state, 1, 3).ok());
     EXPECT_EQ(held("k"), state);
-    // A new life, whose elements are written before its head.
+    // Fail a replacement of the collection, whose elements are written before its head record.
     std::string record;
     encode_record(key("k"), many(40'000, 1000), &record);
     int calls = 0;
@@ -377,7 +377,7 @@ TEST_F(SplitRecordsTest, LooksUpWhatBecameOfAWriteWithUnknownOutcome) {
   EXPECT_EQ(element_records(), held("k").siblings.size());
 }
 
-TEST_F(SplitRecordsTest, FreesSpaceWhereThereIsNone) {
+TEST_F(SplitRecordsTest, CanFreeSpaceWhenFull) {
   auto opened = SplitRecords::open(
       plugins::memory::open_memory_engine({.settings = {{"memory-bytes-max", "400000"}}}).engine);
   records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
@@ -397,7 +397,7 @@ TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
   store.set_partitions(KeyPartitions(kTestPartitions));
   const auto all = std::make_shared<Collection>(state);
   EXPECT_EQ(store.store_collection(key("k"), all, Durability::kLogged, 1), StoreStatus::kPending);
-  all->remove(all->by_dot().last());  // no part of that store
+  all->remove(all->by_dot().last());  // This must not affect the earlier write.
   store.load(key("k"), 2);
   wakes.deliver_until(store, client, [&client] { return !client.loads.empty(); });
   store.stop();

@@ -15,7 +15,7 @@ namespace kindred {
 
 inline constexpr uint32_t kTestPartitions = 16;
 
-/// A state of one register sibling.
+/// Returns a state that holds one string value.
 inline State state_of(std::string_view value, Stamp stamp) {
   State state;
   const NewVersion version{Dot{stamp, 7}, 0, Value::copied(value), kTypeString};
@@ -33,7 +33,7 @@ inline std::string value_in(const State& state) {
   return state.siblings.empty() ? "(none)" : std::string(state.siblings.front().value.bytes());
 }
 
-/// Writes down what a store tells.
+/// Records the callbacks that a store makes.
 class RecordingClient final : public StoreClient {
  public:
   struct Stored {
@@ -101,13 +101,13 @@ class RecordingClient final : public StoreClient {
   std::vector<Loss> losses;
   std::vector<StorageTrouble> troubles;
   int damages = 0;
-  bool was_load_owned = false;  // the last one
+  bool was_load_owned = false;  // This refers to the most recent load.
   std::vector<Stored> stores;
   std::vector<Loaded> loads;
   std::vector<Range> ranges;
 };
 
-/// Counts wakes; a test waits for what a store will tell.
+/// Counts wake-ups, so that a test can wait for a store's results.
 class WakeCounter {
  public:
   void wake() {
@@ -115,7 +115,7 @@ class WakeCounter {
     ++wakes_;
     changed_.notify_all();
   }
-  /// Turns of a worker until `done()`, sleeping on wakes between.
+  /// Runs worker loop iterations until `done()` is true, waiting for a wake-up between them.
   template <typename Done>
   void deliver_until(StateStore& store, StoreClient& client, Done done) {
     uint64_t seen = 0;

@@ -42,7 +42,7 @@ class ThreadedStoreTest : public testing::Test {
   void deliver_loads(size_t count) {
     wakes_.deliver_until(*store_, client_, [&] { return client_.loads.size() >= count; });
   }
-  /// Holds calls of a kind back until the promise is kept.
+  /// Blocks the first engine call of kind `held` until `go` is ready.
   void hold(EngineCall held, std::promise<void>& reached, std::shared_future<void> go) {
     plan_->set_hook(
         [&reached, held, go, first = std::make_shared<std::atomic<bool>>(true)](EngineCall call) {
@@ -61,7 +61,7 @@ class ThreadedStoreTest : public testing::Test {
   std::unique_ptr<ThreadedStore> store_;
 };
 
-TEST_F(ThreadedStoreTest, WhatIsOnItsWayIsWhatLoadsSee) {
+TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
   State state;
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
   EXPECT_EQ(store("k", "one", Durability::kSynced, 1), StoreStatus::kPending);
@@ -77,7 +77,7 @@ TEST_F(ThreadedStoreTest, WhatIsOnItsWayIsWhatLoadsSee) {
   EXPECT_EQ(client_.loads, (std::vector<RecordingClient::Loaded>{{9, LoadStatus::kLoaded, "two"}}));
 }
 
-TEST_F(ThreadedStoreTest, NoLoadPassesOneOfItsKeyThatWaits) {
+TEST_F(ThreadedStoreTest, LoadsOfAKeyStayOrdered) {
   State state;
   store_->load(key("k"), 1);
   slow_->tried = plugins::TryGet::kNotFound;
@@ -87,7 +87,7 @@ TEST_F(ThreadedStoreTest, NoLoadPassesOneOfItsKeyThatWaits) {
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
 }
 
-TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatWasOnItsWayWhenItBegan) {
+TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatWasInFlightWhenItBegan) {
   std::promise<void> applying;
   std::promise<void> read;
   std::promise<void> stored;
@@ -118,7 +118,7 @@ TEST_F(ThreadedStoreTest, AKeyIsKnownToBeAbsentUntilItIsWritten) {
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
 }
 
-TEST_F(ThreadedStoreTest, OneTurnsWritesAreOneBatchAsDurableAsTheMostDemanding) {
+TEST_F(ThreadedStoreTest, ABatchUsesTheStrongestRequestedDurability) {
   EXPECT_EQ(store("a", "1", Durability::kMemory, 1), StoreStatus::kDone);
   EXPECT_EQ(store("b", "2", Durability::kLogged, 2), StoreStatus::kPending);
   EXPECT_EQ(store("c", "3", Durability::kSynced, 3), StoreStatus::kPending);
@@ -172,7 +172,7 @@ TEST_F(ThreadedStoreTest, NobodyWaitsForALargeRecord) {
   EXPECT_EQ(client_.loads[0].value, "after it");
 }
 
-TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsToldAndNotSeen) {
+TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
   plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", std::string(size_t{2} << 20, 'l'), Durability::kSynced, 1),
             StoreStatus::kPending);
@@ -217,7 +217,7 @@ TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
   EXPECT_TRUE(record == record_of(key("k"), large, 2));
 }
 
-TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsFoundOut) {
+TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsDetected) {
   std::string record = record_of(key("k"), std::string(kLargeValueBytes, 'l'), 1);
   record.back() = 'x';
   std::string stored_key;
@@ -228,7 +228,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsFoundOut) {
   EXPECT_EQ(client_.loads[0].status, LoadStatus::kCorrupt);
 }
 
-TEST_F(ThreadedStoreTest, ARefusedWriteIsToldAndNotSeen) {
+TEST_F(ThreadedStoreTest, ARefusedWriteIsReportedAndNotSeen) {
   plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kIoError)});
   EXPECT_EQ(store("k", "lost", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
@@ -239,7 +239,7 @@ TEST_F(ThreadedStoreTest, ARefusedWriteIsToldAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
-TEST_F(ThreadedStoreTest, ALoadThatAStoreOvertookGivesTheStored) {
+TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatOvertookIt) {
   EXPECT_EQ(store("k", "old", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
   std::promise<void> reached;
@@ -257,7 +257,7 @@ TEST_F(ThreadedStoreTest, ALoadThatAStoreOvertookGivesTheStored) {
                                                                  {3, LoadStatus::kLoaded, "new"}}));
 }
 
-TEST_F(ThreadedStoreTest, ALoadShowsWhatTheAnswerToTheOneBeforeItStored) {
+TEST_F(ThreadedStoreTest, ALoadSeesWritesFromThePreviousCallback) {
   const auto write_at_first = [this](StoreToken token) {
     if (token == 2) {
       EXPECT_EQ(store("k", "of the first", Durability::kSynced, 4), StoreStatus::kPending);
@@ -271,7 +271,7 @@ TEST_F(ThreadedStoreTest, ALoadShowsWhatTheAnswerToTheOneBeforeItStored) {
   EXPECT_EQ(client_.loads[1].value, "of the first");
 }
 
-TEST_F(ThreadedStoreTest, APromisedWriteThatIsRefusedIsTold) {
+TEST_F(ThreadedStoreTest, APromisedWriteThatIsRefusedIsReported) {
   EXPECT_EQ(store("k", "kept", Durability::kMemory, 1), StoreStatus::kDone);
   EXPECT_EQ(store("other", "synced", Durability::kSynced, 2), StoreStatus::kPending);
   deliver_stores(1);
@@ -284,7 +284,7 @@ TEST_F(ThreadedStoreTest, APromisedWriteThatIsRefusedIsTold) {
                                                 {"other", false, "refused", "synced"}}));
 }
 
-TEST_F(ThreadedStoreTest, ARefusedWriteThatALaterOneReplacedLeavesWhatLoadsSee) {
+TEST_F(ThreadedStoreTest, FailureOfASupersededWriteDoesNotAffectLoads) {
   std::promise<void> reached;
   std::promise<void> go;
   hold(EngineCall::kApply, reached, go.get_future().share());
@@ -303,7 +303,7 @@ TEST_F(ThreadedStoreTest, ARefusedWriteThatALaterOneReplacedLeavesWhatLoadsSee) 
   EXPECT_EQ(client_.loads[0].value, "second");
 }
 
-TEST_F(ThreadedStoreTest, ALoadThatARefusedStoreOvertookShowsWhatWasBefore) {
+TEST_F(ThreadedStoreTest, ALoadIgnoresAFailedWriteThatOvertookIt) {
   std::promise<void> reached;
   std::promise<void> go;
   hold(EngineCall::kGet, reached, go.get_future().share());
@@ -329,7 +329,7 @@ TEST_F(ThreadedStoreTest, AnEmptyRecordErases) {
   EXPECT_TRUE(slow_->get(stored_key, &record).not_found());
 }
 
-TEST_F(ThreadedStoreTest, AHintOnItsWayIsNotTheCopy) {
+TEST_F(ThreadedStoreTest, AHintInFlightIsNotTheReplica) {
   KeyRef hint = key("k");
   hint.hint_for = 9;
   EXPECT_EQ(store("k", "copy", Durability::kSynced, 1), StoreStatus::kPending);
@@ -420,8 +420,9 @@ TEST_F(ThreadedStoreTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
   EXPECT_EQ(plan_->faults_injected(), 3U) << "two probes failed before one came through";
 }
 
-// Also where an engine that comes back is not trusted: it was given nothing yet.
-TEST_F(ThreadedStoreTest, WritesThatAreHeldWaitForWhatTheRunHasToNote) {
+// Held writes resume even if a recovered engine would be distrusted, because the engine has
+// received no writes yet.
+TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
   std::atomic<int> tries = 0;
   std::atomic<bool> is_writable = false;
   HeldWrites held([&] {
@@ -447,7 +448,7 @@ TEST_F(ThreadedStoreTest, WritesThatAreHeldWaitForWhatTheRunHasToNote) {
   EXPECT_EQ(tries, needed) << "noted once";
 }
 
-TEST_F(ThreadedStoreTest, WhatFailsTheEnginesChecksIsToldAsDamage) {
+TEST_F(ThreadedStoreTest, EngineCheckFailuresAreReportedAsCorruption) {
   plan_->fail_next(EngineCall::kGet, 1, {plugins::Status(plugins::StatusCode::kCorruption)});
   store_->load(key("k"), 1);
   deliver_loads(1);
@@ -475,8 +476,8 @@ TEST_F(ThreadedStoreTest, StopWaitsUntilTheEngineHasEverything) {
   EXPECT_EQ(applied, 100U);
 }
 
-/// A collection of many elements, of which changes are stored. Its first one is "0", then "1", and
-/// so on as they are taken off.
+/// Stores incremental changes to a large collection. Its elements are "0", "1" and so on, and the
+/// tests remove them from the front.
 class AmendedStoreTest : public ThreadedStoreTest {
  protected:
   AmendedStoreTest() {
@@ -561,7 +562,7 @@ TEST_F(AmendedStoreTest, AChangeOfWhatWasRefusedIsRefusedToo) {
             (std::vector<RecordingClient::Stored>{{1, true}, {2, false}, {3, false}}));
   EXPECT_EQ(client_.losses.front().shown, "(unknown)");
   EXPECT_EQ(loaded(4), "0");
-  store_whole(5);  // who holds it has it stored anew
+  store_whole(5);  // The caller recovers by storing the full collection again.
   take_first(6);
   deliver_stores(5);
   EXPECT_EQ(loaded(7), "3");

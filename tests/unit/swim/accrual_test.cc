@@ -19,7 +19,7 @@ TEST(Accrual, KnowsNothingBeforeTheFirstAnswer) {
 }
 
 TEST(Accrual, PhiIsTheExponentOfTheChanceThatTheAnswerStillComes) {
-  // Of a normal distribution: one in a thousand lies above 3.09 deviations.
+  // In a normal distribution, one sample in 1,000 is over 3.09 standard deviations above the mean.
   EXPECT_NEAR(deviations_at_phi(3), 3.0902, 1e-3);
   EXPECT_NEAR(deviations_at_phi(8), 5.6120, 1e-3);
   const AccrualEstimator link = link_of(900, 1'100);

@@ -25,7 +25,7 @@ std::vector<NodeId> told(RumourQueue& queue, std::size_t count, uint32_t telling
   return nodes;
 }
 
-TEST(Rumour, TheHigherIncarnationHoldsThenTheWorseWord) {
+TEST(Rumour, HigherIncarnationWinsThenWorseState) {
   const Rumour dead{1, 1, SwimState::kDead, 0};
   const Rumour suspect{1, 1, SwimState::kSuspect, 0};
   EXPECT_TRUE(suspect.overrides(alive(1, 1)));
@@ -37,7 +37,7 @@ TEST(Rumour, TheHigherIncarnationHoldsThenTheWorseWord) {
   EXPECT_TRUE(alive(1, 1).overrides(Rumour{1, 0, SwimState::kUnknown, 0}));
 }
 
-TEST(RumourQueue, TheLeastToldGoFirstAndOfThoseTheNewest) {
+TEST(RumourQueue, PrefersLeastSentThenNewest) {
   RumourQueue queue;
   queue.add(alive(1, 1));
   queue.add(alive(2, 1));
@@ -48,7 +48,7 @@ TEST(RumourQueue, TheLeastToldGoFirstAndOfThoseTheNewest) {
   EXPECT_THAT(told(queue, 9), testing::UnorderedElementsAre(1, 2, 3));
 }
 
-TEST(RumourQueue, AWordGoesAfterItsTellings) {
+TEST(RumourQueue, DropsARumourAtItsRetransmissionLimit) {
   RumourQueue queue;
   queue.add(alive(1, 1));
   EXPECT_THAT(told(queue, 5, 2), ElementsAre(1));
@@ -57,7 +57,7 @@ TEST(RumourQueue, AWordGoesAfterItsTellings) {
   EXPECT_EQ(queue.size(), 0u);
 }
 
-TEST(RumourQueue, ANewWordTakesThePlaceOfTheOldOne) {
+TEST(RumourQueue, ANewRumourReplacesTheOldOne) {
   RumourQueue queue;
   queue.add(alive(1, 1));
   queue.add(alive(1, 2));

@@ -1,4 +1,4 @@
-// Whole clusters of machines under faults, in virtual time.
+// Tests clusters of SWIM state machines under faults, in virtual time.
 
 #include <gtest/gtest.h>
 
@@ -12,7 +12,7 @@ namespace {
 
 using bench::GossipWorld;
 
-constexpr uint64_t kHangSeenMsMax = 3'000;  // as promised to clients
+constexpr uint64_t kHangSeenMsMax = 3'000;  // The promised time to detect a hung node.
 
 class SwimCluster : public testing::TestWithParam<uint64_t> {
  protected:
@@ -21,7 +21,7 @@ class SwimCluster : public testing::TestWithParam<uint64_t> {
     world_.run_ms(30'000);
     world_.forget_changes();
   }
-  /// Nobody but observers of `changed`, and that node itself, changed an opinion.
+  /// Expects no up or down transitions between nodes other than `changed`.
   void expect_calm_but_for(uint32_t changed) {
     for (uint32_t node = 0; node < world_.size(); ++node) {
       for (uint32_t other = 0; other < world_.size(); ++other) {
@@ -48,7 +48,7 @@ class SwimCluster : public testing::TestWithParam<uint64_t> {
 };
 INSTANTIATE_TEST_SUITE_P(Seeds, SwimCluster, testing::Range<uint64_t>(1, 21));
 
-TEST_P(SwimCluster, QuietTimesAreQuiet) {
+TEST_P(SwimCluster, AHealthyClusterIsStable) {
   const uint64_t bytes = world_.bytes_sent();
   world_.run_ms(60'000);
   expect_calm_but_for(world_.size());
@@ -71,14 +71,14 @@ TEST_P(SwimCluster, AHangOfFortySecondsIsOneDownAndOneUp) {
   EXPECT_TRUE(all_hold_the_same_words());
 }
 
-TEST_P(SwimCluster, ADeathIsSeenAtOnceWhereLinksBreakAndSoonWhereTheyDont) {
+TEST_P(SwimCluster, ADeathIsSeenAtOnceIfLinksBreakAndSoonIfTheyDont) {
   world_.kill(0, true);
   EXPECT_EQ(world_.run_until([&] { return world_.seen_by(0) == 0; }, 10'000), 0u);
   world_.run_ms(10'000);
   world_.start(0);
   EXPECT_LE(world_.run_until([&] { return world_.seen_by(0) == 4; }, 10'000), 1'000u);
   world_.run_ms(30'000);
-  EXPECT_TRUE(all_hold_the_same_words());  // a new process rises above the words on the old one
+  EXPECT_TRUE(all_hold_the_same_words());  // The restarted node overrides older rumours.
   world_.kill(0, false);
   EXPECT_LE(world_.run_until([&] { return world_.seen_by(0) == 0; }, 10'000), kHangSeenMsMax);
   world_.start(0);
@@ -86,10 +86,10 @@ TEST_P(SwimCluster, ADeathIsSeenAtOnceWhereLinksBreakAndSoonWhereTheyDont) {
   expect_calm_but_for(0);
 }
 
-TEST_P(SwimCluster, ACutBetweenTwoIsTheirsAlone) {
+TEST_P(SwimCluster, ABrokenLinkAffectsOnlyItsTwoNodes) {
   world_.set_loss([](uint32_t from, uint32_t to) { return from == 0 && to == 1; });
   world_.run_ms(kHangSeenMsMax);
-  // One way is enough: each would wait for the other's answers.
+  // A one-way partition affects both nodes, because a probe needs both directions.
   EXPECT_FALSE(world_.sees(0, 1));
   EXPECT_FALSE(world_.sees(1, 0));
   world_.run_ms(30'000);
@@ -105,7 +105,7 @@ TEST_P(SwimCluster, ACutBetweenTwoIsTheirsAlone) {
   }
 }
 
-TEST_P(SwimCluster, AHealedCutConverges) {
+TEST_P(SwimCluster, ConvergesAfterANetworkPartition) {
   world_.set_loss([](uint32_t from, uint32_t to) { return (from < 2) != (to < 2); });
   const auto sides_agree = [&] {
     return world_.seen_by(0) == 1 && world_.seen_by(1) == 1 && world_.seen_by(2) == 2 &&
@@ -138,7 +138,7 @@ TEST_P(SwimCluster, ALieIsRefutedAndBelievedByNobody) {
   expect_calm_but_for(world_.size());
 }
 
-TEST_P(SwimCluster, GossipClearedEverywhereComesBack) {
+TEST_P(SwimCluster, GossipClearedEverywhereRoundTrips) {
   for (uint32_t node = 0; node < 5; ++node) {
     world_.machine(node).clear_gossip();
   }
@@ -147,7 +147,7 @@ TEST_P(SwimCluster, GossipClearedEverywhereComesBack) {
   expect_calm_but_for(world_.size());
 }
 
-// Members that this node has not asked for long: others' word takes them down, and up again.
+// Members that a node has not probed recently are marked down and up by gossip.
 TEST(SwimOfSixty, AHangIsKnownToAllWithinThreeSeconds) {
   GossipWorld world(60, SwimConfig{}, 11);
   ASSERT_LE(world.run_until([&] { return world.all_running_see_each_other(); }, 20'000), 10'000u);
@@ -168,18 +168,18 @@ TEST(SwimOfSixty, AHangIsKnownToAllWithinThreeSeconds) {
   }
 }
 
-TEST(SwimOfSixty, TwoThatWereCutFromEachOtherMeetSoon) {
+TEST(SwimOfSixty, TwoPartitionedNodesReconnectQuickly) {
   GossipWorld world(60, SwimConfig{}, 13);
   world.run_ms(60'000);
   world.set_loss([](uint32_t from, uint32_t to) { return from + to == 1; });
-  world.run_ms(20'000);  // longer than a round
+  world.run_ms(20'000);  // This is longer than one round of probes.
   ASSERT_FALSE(world.sees(0, 1) || world.sees(1, 0));
   EXPECT_EQ(world.seen_by(0), 58u);
   world.set_loss({});
   EXPECT_LE(world.run_until([&] { return world.sees(0, 1) && world.sees(1, 0); }, 60'000), 600u);
 }
 
-TEST(SwimOfSixty, AHealedCutConverges) {
+TEST(SwimOfSixty, ConvergesAfterANetworkPartition) {
   GossipWorld world(60, SwimConfig{}, 12);
   ASSERT_LE(world.run_until([&] { return world.all_running_see_each_other(); }, 20'000), 10'000u);
   world.run_ms(60'000);

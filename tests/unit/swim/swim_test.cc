@@ -1,4 +1,4 @@
-// One machine, its messages written by hand.
+// Tests one SWIM state machine with hand-written messages.
 
 #include "replication/membership/swim.h"
 
@@ -31,7 +31,7 @@ class OneSwim : public testing::Test {
   }
 
   void tick() { swim_.tick(now_us_, &effects_); }
-  /// Lets time pass, step by step as the machine asks for it. Members of `answering` answer.
+  /// Advances time by `ms`, one deadline at a time. The members in `answering` reply to pings.
   void run_ms(uint64_t ms, const std::vector<NodeId>& answering) {
     const uint64_t end_us = now_us_ + ms * kMs;
     answer(answering);
@@ -42,7 +42,7 @@ class OneSwim : public testing::Test {
     }
     now_us_ = end_us;
   }
-  /// Answers the questions sent so far, a millisecond later.
+  /// Answers the pings sent so far, one millisecond later.
   void answer(const std::vector<NodeId>& answering) {
     const auto sends = std::exchange(effects_.sends, {});
     for (const SwimEffects::Send& send : sends) {
@@ -91,7 +91,7 @@ class OneSwim : public testing::Test {
   uint64_t now_us_ = 5'000'000;
   Swim swim_{kSelf, SwimConfig{}, 7};
   SwimEffects effects_;
-  std::vector<SwimEffects::Send> sent_;  // taken out of effects_
+  std::vector<SwimEffects::Send> sent_;  // The messages already taken from `effects_`.
 };
 
 TEST_F(OneSwim, EverybodyIsDownUntilTheyAnswer) {
@@ -112,10 +112,11 @@ TEST_F(OneSwim, APingIsAnsweredByItsSequenceAndReturned) {
   EXPECT_EQ(effects_.sends[0].message.kind, SwimKind::kAck);
   EXPECT_EQ(effects_.sends[0].message.sequence, 77u);
   EXPECT_EQ(effects_.sends[0].message.subject, kSelf);
-  EXPECT_EQ(effects_.sends[1].message.kind, SwimKind::kPing);  // is the way there open, too?
+  // The node probes the reverse direction.
+  EXPECT_EQ(effects_.sends[1].message.kind, SwimKind::kPing);
 }
 
-TEST_F(OneSwim, AnswersToNoQuestionProveNothing) {
+TEST_F(OneSwim, UnsolicitedAcksAreIgnored) {
   run_ms(kPeriodMs, {});
   const auto pings = sent(SwimKind::kPing);
   ASSERT_THAT(pings, testing::Not(IsEmpty()));
@@ -129,7 +130,7 @@ TEST_F(OneSwim, AnswersToNoQuestionProveNothing) {
   EXPECT_TRUE(swim_.is_up(asked));
 }
 
-TEST_F(OneSwim, SilenceIsDownWithinTwoSecondsAndOnce) {
+TEST_F(OneSwim, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
   all_up();
   const uint64_t begin_us = now_us_;
   while (swim_.is_up(3)) {
@@ -160,7 +161,7 @@ TEST_F(OneSwim, ABrokenLinkIsDownAtOnceAndOldAnswersDontMendIt) {
   EXPECT_THAT(sent(SwimKind::kPingRequest), SizeIs(testing::Ge(2u)));
 }
 
-TEST_F(OneSwim, WhomAHelperReachesIsNotAccused) {
+TEST_F(OneSwim, AnIndirectAckPreventsSuspicion) {
   all_up();
   swim_.link_lost(1, now_us_, &effects_);
   const auto requests = sent(SwimKind::kPingRequest);
@@ -173,12 +174,12 @@ TEST_F(OneSwim, WhomAHelperReachesIsNotAccused) {
     }
     run_ms(200, {2, 3});
   }
-  EXPECT_FALSE(swim_.is_up(1));  // for this node it is: no link, no use
+  EXPECT_FALSE(swim_.is_up(1));  // Without a direct link, the peer is down for this node.
   EXPECT_EQ(word(1), SwimState::kAlive);
   EXPECT_EQ(swim_.metrics().suspicions, 0u);
 }
 
-TEST_F(OneSwim, HelpsByAskingAndPassesTheAnswerOn) {
+TEST_F(OneSwim, RelaysIndirectProbes) {
   all_up();
   SwimMessage request;
   request.kind = SwimKind::kPingRequest;
@@ -199,7 +200,7 @@ TEST_F(OneSwim, HelpsByAskingAndPassesTheAnswerOn) {
   EXPECT_EQ(effects_.sends[0].message.subject, 3u);
 }
 
-TEST_F(OneSwim, HelpIsBounded) {
+TEST_F(OneSwim, IndirectProbesAreBounded) {
   all_up();
   SwimMessage request;
   request.kind = SwimKind::kPingRequest;
@@ -212,7 +213,7 @@ TEST_F(OneSwim, HelpIsBounded) {
   EXPECT_THAT(effects_.sends, SizeIs(64));
 }
 
-TEST_F(OneSwim, WhomNobodyAnswersAccusesNobody) {
+TEST_F(OneSwim, AnIsolatedNodeSuspectsNobody) {
   all_up();
   run_ms(20'000, {});
   EXPECT_EQ(swim_.up_count(), 1u);
@@ -223,10 +224,10 @@ TEST_F(OneSwim, WhomNobodyAnswersAccusesNobody) {
   EXPECT_THAT(effects_.changes, SizeIs(6));
 }
 
-TEST_F(OneSwim, ItsOwnPauseIsNobodysSilence) {
+TEST_F(OneSwim, ALocalPauseDoesNotMarkPeersDown) {
   all_up();
   now_us_ = swim_.next_deadline_us();
-  tick();  // questions are under way
+  tick();  // Pings are now in flight.
   const auto pings = std::exchange(effects_.sends, {});
   now_us_ += 40'000 * kMs;
   tick();
@@ -248,12 +249,12 @@ TEST_F(OneSwim, AnAccusationIsRefutedByAHigherIncarnation) {
   EXPECT_EQ(effects_.sends.front().message.incarnation, 2u);
   EXPECT_THAT(effects_.sends.front().message.rumours,
               Contains(Rumour{kSelf, 2, SwimState::kAlive, 0}));
-  hear(1, {{kSelf, 1, SwimState::kDead, 0}});  // old by now
+  hear(1, {{kSelf, 1, SwimState::kDead, 0}});  // This rumour is stale.
   EXPECT_EQ(swim_.incarnation(), 2u);
-  hear(1, {{kSelf, 7, SwimState::kDead, 0}});  // of the process before this one
+  hear(1, {{kSelf, 7, SwimState::kDead, 0}});  // This is about the previous process.
   EXPECT_EQ(swim_.incarnation(), 8u);
   EXPECT_EQ(swim_.metrics().refutations, 2u);
-  hear(1, {{kSelf, 9, SwimState::kAlive, 3}});  // likewise
+  hear(1, {{kSelf, 9, SwimState::kAlive, 3}});  // This is also about the previous process.
   EXPECT_EQ(swim_.incarnation(), 10u);
 }
 
@@ -282,20 +283,20 @@ TEST_F(OneSwim, MalformedMessagesChangeNothing) {
   for (const SwimMessage& message : malformed) {
     swim_.receive(1, message, now_us_, &effects_);
   }
-  swim_.receive(55, sane, now_us_, &effects_);  // no member
+  swim_.receive(55, sane, now_us_, &effects_);  // The sender is not a member.
   EXPECT_THAT(effects_.sends, IsEmpty());
   EXPECT_EQ(word(2), SwimState::kAlive);
   EXPECT_EQ(swim_.metrics().rejected, 7u);
-  hear(1, {{66, 1, SwimState::kDead, 0}});  // about no member
+  hear(1, {{66, 1, SwimState::kDead, 0}});  // The rumour is about a non-member.
   EXPECT_EQ(swim_.metrics().rejected, 7u);
   EXPECT_EQ(swim_.find(66), nullptr);
 }
 
-TEST_F(OneSwim, OthersWordDoesNotStandAgainstAFreshLink) {
+TEST_F(OneSwim, ARecentAckOverridesGossip) {
   all_up();
   hear(1, {{2, 1, SwimState::kDead, 0}});
   EXPECT_TRUE(swim_.is_up(2));
-  // It is asked at once, and told what to refute.
+  // The accused member is pinged at once with the rumour to refute.
   const auto pings = sent(SwimKind::kPing);
   ASSERT_THAT(pings, testing::Not(IsEmpty()));
   EXPECT_EQ(pings.back().to, 2u);
@@ -306,7 +307,7 @@ TEST_F(OneSwim, OthersWordDoesNotStandAgainstAFreshLink) {
   EXPECT_EQ(word(2), SwimState::kAlive);
 }
 
-TEST_F(OneSwim, TheAccusedIsToldWheneverItIsAsked) {
+TEST_F(OneSwim, EveryPingToASuspectCarriesTheSuspicion) {
   all_up();
   run_ms(60'000, {1, 2});
   sent_.clear();
@@ -325,7 +326,7 @@ TEST_F(OneSwim, ASuspicionThatNobodyRefutesIsADeath) {
   swim_.set_members(std::vector<NodeId>{1, 2, 3, 9});
   all_up();
   hear(1, {{9, 1, SwimState::kAlive, 0}});
-  EXPECT_TRUE(swim_.is_up(9));  // never asked: by hearsay
+  EXPECT_TRUE(swim_.is_up(9));  // Node 9 is known only through gossip.
   hear(1, {{9, 1, SwimState::kSuspect, 0}});
   EXPECT_TRUE(swim_.is_up(9));
   hear(1, {{9, 2, SwimState::kAlive, 0}});  // refuted
@@ -337,10 +338,10 @@ TEST_F(OneSwim, ASuspicionThatNobodyRefutesIsADeath) {
   EXPECT_EQ(word(9), SwimState::kDead);
 }
 
-TEST_F(OneSwim, WhoAnswersIsNotDeclaredDead) {
+TEST_F(OneSwim, AResponsivePeerIsNotDeclaredDead) {
   all_up();
   hear(1, {{2, 1, SwimState::kSuspect, 0}});
-  run_ms(10'000, {1, 2, 3});  // it answers, but its refutation never comes
+  run_ms(10'000, {1, 2, 3});  // Node 2 answers pings but never refutes the suspicion.
   EXPECT_EQ(word(2), SwimState::kSuspect);
   EXPECT_TRUE(swim_.is_up(2));
   run_ms(5'000, {1, 3});
@@ -360,11 +361,11 @@ TEST_F(OneSwim, TheSuspectedIsAskedAtOnceAndAnOldAnswerDoesNotSaveIt) {
   EXPECT_EQ(pings[0].to, 2u);
   run_ms(600, {1, 3});
   EXPECT_TRUE(swim_.is_up(2));
-  run_ms(200, {1, 3});  // sooner than its silence alone would take
+  run_ms(200, {1, 3});  // This is shorter than the usual detection time.
   EXPECT_FALSE(swim_.is_up(2));
 }
 
-TEST_F(OneSwim, AnAnswerFromLongAgoDoesNotStandAgainstOthersWord) {
+TEST_F(OneSwim, GossipOverridesAnOldAck) {
   std::vector<NodeId> others(40);
   std::iota(others.begin(), others.end(), 1);
   swim_.set_members(others);
@@ -380,7 +381,7 @@ TEST_F(OneSwim, AnAnswerFromLongAgoDoesNotStandAgainstOthersWord) {
   EXPECT_FALSE(swim_.is_up(7));
 }
 
-TEST_F(OneSwim, WhoOwesAnAnswerIsAskedEachPeriod) {
+TEST_F(OneSwim, UnansweredPingsRepeatEachPeriod) {
   std::vector<NodeId> others(40);
   std::iota(others.begin(), others.end(), 1);
   swim_.set_members(others);
@@ -413,19 +414,19 @@ TEST_F(OneSwim, FlagsSpreadUnderANewIncarnation) {
   EXPECT_EQ(swim_.find(2)->word.flags, 5);
 }
 
-TEST_F(OneSwim, ANewProcessIsToldTheWordOfTheOneBefore) {
+TEST_F(OneSwim, ARestartedNodeLearnsItsPreviousState) {
   all_up();
   hear(1, {{2, 9, SwimState::kAlive, 1}});
-  run_ms(20'000, {1, 2, 3});  // by then it has been told as often as any word is
+  run_ms(20'000, {1, 2, 3});  // The rumour reaches its retransmission limit.
   effects_.sends.clear();
-  hear(2, {});  // of incarnation 1
+  hear(2, {});  // The message carries incarnation 1.
   ASSERT_EQ(effects_.sends.front().message.kind, SwimKind::kAck);
   EXPECT_THAT(effects_.sends.front().message.rumours, Contains(Rumour{2, 9, SwimState::kAlive, 1}));
   hear(1, {{kSelf, 9, SwimState::kAlive, 1}});
   EXPECT_EQ(swim_.incarnation(), 10u);
 }
 
-TEST_F(OneSwim, AMembersOwnFirstWordMayBeOfAnyIncarnation) {
+TEST_F(OneSwim, AMembersFirstMessageMayHaveAnyIncarnation) {
   SwimMessage ping = ping_with({{2, 2 * Swim::kIncarnationJumpMax, SwimState::kAlive, 0}});
   ping.incarnation = 3 * Swim::kIncarnationJumpMax;
   swim_.receive(1, ping, now_us_, &effects_);
@@ -436,7 +437,7 @@ TEST_F(OneSwim, AMembersOwnFirstWordMayBeOfAnyIncarnation) {
   EXPECT_EQ(swim_.find(3)->word.state, SwimState::kUnknown);
 }
 
-TEST_F(OneSwim, AnAnswersRoundTripHoldsThisNodesPause) {
+TEST_F(OneSwim, RoundTripTimeIncludesALocalPause) {
   run_ms(kPeriodMs, {});
   const auto pings = sent(SwimKind::kPing);
   ASSERT_THAT(pings, testing::Not(IsEmpty()));
@@ -466,7 +467,7 @@ TEST_F(OneSwim, AnAnswerForANodeThatIsNoMemberAnyMoreGoesNowhere) {
   EXPECT_THAT(effects_.sends, IsEmpty());
 }
 
-TEST_F(OneSwim, AWordIsToldABoundedNumberOfTimes) {
+TEST_F(OneSwim, RumourRetransmissionsAreBounded) {
   all_up();
   run_ms(20'000, {1, 2, 3});
   sent_.clear();
@@ -476,7 +477,7 @@ TEST_F(OneSwim, AWordIsToldABoundedNumberOfTimes) {
   for (const SwimEffects::Send& send : sent_) {
     tellings += std::ranges::count(send.message.rumours, NodeId{3}, &Rumour::node);
   }
-  EXPECT_EQ(tellings, 6u);  // three for each doubling of three
+  EXPECT_EQ(tellings, 6u);  // The limit is 3 * ceil(log2(cluster size)).
 }
 
 class OneSwimExchange : public OneSwim {
@@ -505,7 +506,7 @@ class OneSwimExchange : public OneSwim {
   }
 };
 
-TEST_F(OneSwimExchange, EqualDigestsEndIt) {
+TEST_F(OneSwimExchange, StopsIfDigestsMatch) {
   all_up();
   SwimMessage digest = own_digest();
   EXPECT_THAT(digest.digests, SizeIs(Swim::kBuckets));
@@ -520,7 +521,7 @@ TEST_F(OneSwimExchange, EqualDigestsEndIt) {
   EXPECT_EQ(effects_.sends[0].message.buckets, 1u << 5);
 }
 
-TEST_F(OneSwimExchange, BothEndWithTheHigherWords) {
+TEST_F(OneSwimExchange, BothSidesKeepTheNewerRumours) {
   all_up();
   effects_.sends.clear();
   exchange({{2, 4, SwimState::kAlive, 0}});
@@ -548,7 +549,7 @@ TEST_F(OneSwimExchange, NeverTakesAMemberDown) {
   EXPECT_THAT(to_nine->message.rumours, Contains(Rumour{9, 1, SwimState::kDead, 0}));
 }
 
-TEST_F(OneSwimExchange, ClearedGossipKeepsOpinionsAndIsLearntAnew) {
+TEST_F(OneSwimExchange, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
   all_up();
   run_ms(5'000, {1, 2});
   ASSERT_EQ(word(3), SwimState::kDead);

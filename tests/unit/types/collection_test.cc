@@ -13,7 +13,7 @@
 #include "replication/types/stream_requests.h"
 #include "tests/unit/types/random_requests.h"
 
-// A large collection does what the state does that holds the same.
+// A large `Collection` must behave like a `State` with the same contents.
 
 namespace kindred::elements_test {
 namespace {
@@ -23,7 +23,7 @@ class Twins {
  public:
   explicit Twins(State state) : state_(std::move(state)), collection_(state_) {}
 
-  /// Runs the write on both; false where the collection has no part for it.
+  /// Applies the write to both forms. Returns false if the write needs the full state.
   [[nodiscard]] bool write(const Operation& operation) {
     Excerpt excerpt(collection_);
     if (!excerpt.add(operation)) {
@@ -102,7 +102,7 @@ class Twins {
   const Collection& collection() const { return collection_; }
   const State& state() const { return state_; }
 
-  size_t read_dots = 0;  // by all batches
+  size_t read_dots = 0;  // The number of dots read by all batches.
 
  private:
   static Outcome run(const Operation& operation, const Beside& beside, const Dot& dot,
@@ -125,7 +125,7 @@ class Twins {
 
 class OfType : public ::testing::TestWithParam<uint8_t> {};
 
-TEST_P(OfType, DoesWhatTheStateDoes) {
+TEST_P(OfType, CollectionMatchesTheFullState) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     Twins twins(with_elements(GetParam(), 400));
     RandomRequests requests(GetParam(), seed);
@@ -140,7 +140,7 @@ TEST_P(OfType, DoesWhatTheStateDoes) {
       }
     }
     twins.compare();
-    EXPECT_GT(done, 700U);  // of 800: hardly any takes the whole state
+    EXPECT_GT(done, 700U);  // Few of the 800 requests need the full state.
   }
 }
 
@@ -180,7 +180,7 @@ INSTANTIATE_TEST_SUITE_P(Collection, OfType,
                          ::testing::Values(kTypeHash, kTypeSet, kTypeSortedSet, kTypeList,
                                            kTypeStream));
 
-TEST(Collection, TakesSomeByChanceAndNoneTwice) {
+TEST(Collection, RandomSamplesAreDistinct) {
   const State state = with_elements(kTypeSet, 1000);
   const Collection collection(state);
   Excerpt excerpt(collection);
@@ -190,7 +190,7 @@ TEST(Collection, TakesSomeByChanceAndNoneTwice) {
 }
 
 TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
-  // Two sides of a cut wrote the same fields.
+  // Both sides of a network partition wrote the same fields.
   State left = with_elements(kTypeHash, 300);
   State right = left;
   Copy a(1);
@@ -216,7 +216,7 @@ TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
   EXPECT_TRUE(twins.collection().is_plain());
 }
 
-TEST(Collection, TellsTheVersionsOfAFieldWithoutTheRest) {
+TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {
   const Collection collection(with_elements(kTypeHash, 300));
   const auto part = read_collection(collection, op_flag::kWantState,
                                     bytes_of(kTypeHash, What::kFind, {"e7"}), kNowMs);
@@ -227,7 +227,7 @@ TEST(Collection, TellsTheVersionsOfAFieldWithoutTheRest) {
   EXPECT_FALSE(read_collection(collection, op_flag::kWantState, "", kNowMs).has_value());
 }
 
-TEST(Collection, SuitsOneTypeAlone) {
+TEST(Collection, RequiresASingleType) {
   State state = with_elements(kTypeHash, 300);
   EXPECT_TRUE(Collection::suits(state, 256));
   EXPECT_FALSE(Collection::suits(state, 301));
@@ -235,7 +235,7 @@ TEST(Collection, SuitsOneTypeAlone) {
   EXPECT_FALSE(Collection::suits(state, 256));
 }
 
-TEST(Collection, GoesByAnEndThatComes) {
+TEST(Collection, HonoursANewExpiryTime) {
   Copy copy(kActor);
   copy.state = with_elements(kTypeHash, 300);
   copy.simple(Modification::kExpire, kNowMs + 1000);
@@ -246,7 +246,7 @@ TEST(Collection, GoesByAnEndThatComes) {
   EXPECT_EQ(shown->state.siblings.front().expire_at_ms, kNowMs + 1000);
 }
 
-TEST(Collection, DeletedAndReplacedItIsNotNeeded) {
+TEST(Collection, DeleteAndReplaceDoNotNeedTheElements) {
   const State state = with_elements(kTypeHash, 300);
   const Collection collection(state);
   for (const Modification modification : {Modification::kDelete, Modification::kSet}) {

@@ -9,7 +9,7 @@
 namespace kindred::difference_test {
 namespace {
 
-/// Adds and removes members, as one actor does. All actors count from the same stamp.
+/// Adds and removes members as `actor`. All actors start from the same timestamp.
 void drift(State* state, ActorId actor, size_t added, size_t removed, std::mt19937_64& random) {
   auto& siblings = state->siblings;
   const bool pops = random() % 2 == 0;
@@ -76,11 +76,11 @@ TEST(Difference, AllWaysMergeAsStatesDo) {
       EXPECT_EQ(merged.digest(), digest(expected));
       EXPECT_EQ(merged.count(), Elements(expected, kTypeSet, 0).size());
     }
-    EXPECT_TRUE(own.full_state() == left);  // what shared its nodes has changed, not this
+    EXPECT_TRUE(own.full_state() == left);  // Changes to a snapshot leave the original intact.
   }
 }
 
-TEST(Difference, CostsWhatDiffers) {
+TEST(Difference, CostIsProportionalToTheDifference) {
   std::mt19937_64 random(1);
   State state;
   drift(&state, 1, 100'000, 0, random);
@@ -93,7 +93,7 @@ TEST(Difference, CostsWhatDiffers) {
   EXPECT_LT(walked.bytes, 16'000U);
 }
 
-TEST(Difference, WhatIsMalformedIsRefused) {
+TEST(Difference, MalformedInputIsRejected) {
   std::mt19937_64 random(1);
   State state;
   drift(&state, 1, 10, 0, random);
@@ -107,7 +107,7 @@ TEST(Difference, WhatIsMalformedIsRefused) {
   }
 }
 
-TEST(Snapshots, AreChangedByAThreadEach) {
+TEST(Snapshots, CanBeModifiedOnSeparateThreads) {
   std::mt19937_64 random(1);
   State state;
   drift(&state, 1, 20'000, 0, random);

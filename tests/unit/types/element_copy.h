@@ -11,7 +11,7 @@
 #include "replication/types/elements.h"
 #include "replication/types/workspace.h"
 
-// A copy of a key with elements, for tests that let two of them drift apart and meet again.
+// A replica of a collection key, for tests in which two replicas diverge and then merge.
 
 namespace kindred::elements_test {
 
@@ -30,7 +30,7 @@ inline std::string bytes_of(uint8_t type, What what, std::vector<std::string_vie
   return encode_request(request);
 }
 
-/// One copy of a key, written as a coordinator that alone serves it does.
+/// One replica of a key, which coordinates its own writes.
 class Copy {
  public:
   explicit Copy(ActorId actor) : actor_(actor) {}
@@ -84,7 +84,7 @@ class Copy {
     return run(operation, now_ms);
   }
 
-  /// "a=1 b=2", by name.
+  /// Returns the elements sorted by name, such as "a=1 b=2".
   std::string shown(uint64_t now_ms = kNowMs, uint8_t type = kTypeHash) const {
     std::map<std::string, std::string> all;
     for (const Element& element : Elements(state, type, now_ms).all()) {

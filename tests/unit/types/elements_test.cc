@@ -16,7 +16,7 @@
 namespace kindred::elements_test {
 namespace {
 
-TEST(Elements, BothSidesOfACutKeepWhatTheyAdded) {
+TEST(Elements, AddsSurviveANetworkPartition) {
   Copy a(1);
   Copy b(2);
   EXPECT_EQ(a.set({"milk", "1", "bread", "2"}).integer, 2);
@@ -29,7 +29,7 @@ TEST(Elements, BothSidesOfACutKeepWhatTheyAdded) {
   EXPECT_EQ(a.shown(), "eggs=6 milk=3 salt=1");
 }
 
-TEST(Elements, ARemovalTakesOnlyWhatItSaw) {
+TEST(Elements, RemovalAffectsOnlyObservedVersions) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "old"});
@@ -40,7 +40,7 @@ TEST(Elements, ARemovalTakesOnlyWhatItSaw) {
   EXPECT_EQ(b.shown(), "f=new");
 }
 
-TEST(Elements, DeleteTakesOnlyWhatItSaw) {
+TEST(Elements, DeleteAffectsOnlyObservedElements) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "1", "g", "1"});
@@ -52,7 +52,7 @@ TEST(Elements, DeleteTakesOnlyWhatItSaw) {
   EXPECT_EQ(b.shown(), "h=1");
 }
 
-TEST(Elements, SetEndsWhatIsOlderEverywhere) {
+TEST(Elements, SetReplacesOlderElementsOnAllReplicas) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "1"});
@@ -66,27 +66,27 @@ TEST(Elements, SetEndsWhatIsOlderEverywhere) {
   EXPECT_EQ(winner(a.state, kNowMs)->value.bytes(), "text");
 }
 
-TEST(Elements, AnEndTakesWhatWasWrittenUpToIt) {
+TEST(Elements, ExpiryRemovesEarlierWrites) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "1"});
   exchange(a, b);
   EXPECT_EQ(a.simple(Modification::kExpire, kNowMs + 100).integer, 1);
-  b.set({"g", "1"}, kNowMs + 50);   // has not heard of it
-  b.set({"h", "1"}, kNowMs + 150);  // of the next life
+  b.set({"g", "1"}, kNowMs + 50);  // Replica b has not seen the TTL.
+  b.set({"h", "1"}, kNowMs + 150);  // This is written after the key expires.
   exchange(a, b);
   EXPECT_EQ(a.shown(kNowMs + 99), "f=1 g=1 h=1");
   EXPECT_EQ(a.shown(kNowMs + 100), "h=1");
 }
 
-TEST(Elements, ThoseOfAFastClockDieWithTheEnd) {
+TEST(Elements, WritesFromAFastClockStillExpire) {
   Copy a(1);
   a.set({"f", "1"}, kNowMs + 500);
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(a.shown(kNowMs + 600), "");
 }
 
-TEST(Elements, WhatDiedWithAnEndStaysDead) {
+TEST(Elements, ExpiredElementsStayExpired) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "1"});
@@ -98,19 +98,20 @@ TEST(Elements, WhatDiedWithAnEndStaysDead) {
   EXPECT_EQ(a.shown(kNowMs + 200), "h=1");
 }
 
-TEST(Elements, TheLastOneTakesTheEndWithIt) {
+TEST(Elements, RemovingTheLastElementClearsTheTtl) {
   Copy a(1);
   a.set({"f", "1"});
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(collection_of(a.state, kNowMs)->expire_at_ms, kNowMs + 100);
   EXPECT_TRUE(a.write(kTypeHash, What::kRemove, {"f"}).has_value);
-  EXPECT_TRUE(a.state.siblings.empty());  // an end left there would end what a lone copy adds
+  // A leftover TTL would expire elements that an isolated replica adds.
+  EXPECT_TRUE(a.state.siblings.empty());
   a.set({"g", "1"});
   EXPECT_EQ(a.shown(kNowMs + 200), "g=1");
   EXPECT_EQ(collection_of(a.state, kNowMs)->expire_at_ms, 0U);
 }
 
-TEST(Elements, OneCopyAloneDoesNotEndWhatAQuorumLetsLive) {
+TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
   Copy quorum(1);
   Copy part(2);
   quorum.set({"a", "1"});
@@ -128,7 +129,7 @@ TEST(Elements, OneCopyAloneDoesNotEndWhatAQuorumLetsLive) {
   EXPECT_EQ(part.shown(kNowMs + 200), "a=1 b=1 c=1");
 }
 
-TEST(Elements, AnEndThatIsLeftAloneHarmsNoNewElement) {
+TEST(Elements, ALeftoverTtlSparesNewElements) {
   Copy a(1);
   Copy b(2);
   a.set({"f", "1"});
@@ -141,7 +142,7 @@ TEST(Elements, AnEndThatIsLeftAloneHarmsNoNewElement) {
   EXPECT_EQ(a.shown(kNowMs + 2000), "g=1");
 }
 
-TEST(Elements, ExpireOfTheNextLifeBringsNothingBack) {
+TEST(Elements, ExpireOnARecreatedKeyRevivesNothing) {
   Copy a(1);
   Copy b(2);
   a.set({"old", "1"});
@@ -155,7 +156,7 @@ TEST(Elements, ExpireOfTheNextLifeBringsNothingBack) {
   EXPECT_EQ(a.shown(kNowMs + 9000), "");
 }
 
-TEST(Elements, WhatIsWrittenAfterAnEndIsThere) {
+TEST(Elements, WritesAfterExpiryAreVisible) {
   for (uint64_t late_ms = 0; late_ms < 3; ++late_ms) {
     Copy a(1);
     a.set({"f", "1"});
@@ -165,7 +166,7 @@ TEST(Elements, WhatIsWrittenAfterAnEndIsThere) {
   }
 }
 
-TEST(Elements, AnExpiryOfAStringBesideDeadElementsMovesTheStringAlone) {
+TEST(Elements, ExpireOnAStringIgnoresDeadElements) {
   Copy a(1);
   a.set({"f", "1"});
   a.simple(Modification::kExpire, kNowMs + 100);
@@ -196,7 +197,7 @@ TEST(Elements, TooManyAreRefusedAndNothingChanges) {
   EXPECT_EQ(a.shown(kNowMs, kTypeSet), "7= 8=");
 }
 
-TEST(Elements, OfTwoTypesTheLowerShows) {
+TEST(Elements, TheLowerTypeWinsAConflict) {
   Copy a(1);
   Copy b(2);
   a.write(kTypeSet, What::kPut, {"member"});
@@ -232,10 +233,10 @@ TEST(Elements, RequestsThatAreDamagedAreRefused) {
   EXPECT_EQ(a.write(kTypeHash, What::kIncrement, {}).code, OutcomeCode::kStorageFailed);
 }
 
-/// Random requests beside a std::map, with few elements and with so many that they are indexed.
+/// Compares random requests with a std::map, on small collections and on large, indexed ones.
 class AsAMap : public testing::TestWithParam<int> {};
 
-TEST_P(AsAMap, SaysTheSame) {
+TEST_P(AsAMap, RandomRequestsMatchStdMap) {
   std::mt19937 random(static_cast<unsigned>(GetParam()));
   Copy copy(1);
   std::map<std::string, std::string> expected;
@@ -271,7 +272,7 @@ TEST_P(AsAMap, SaysTheSame) {
 
 INSTANTIATE_TEST_SUITE_P(FewAndMany, AsAMap, testing::Values(3, 20, 500));
 
-TEST(Elements, AWalkMeetsAllThatStays) {
+TEST(Elements, AScanReturnsEveryRemainingElement) {
   Copy copy(1);
   std::vector<std::string> names;
   for (int i = 0; i < 1'000; ++i) {
@@ -301,7 +302,7 @@ TEST(Elements, AWalkMeetsAllThatStays) {
   }
 }
 
-TEST(Elements, TakenAtRandomAreGone) {
+TEST(Elements, RandomPopsRemoveElements) {
   Copy copy(1);
   copy.write(kTypeSet, What::kPut, {"a", "b", "c"});
   const Outcome taken = copy.write(kTypeSet, What::kTake, {}, 2);

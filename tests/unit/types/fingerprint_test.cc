@@ -19,7 +19,7 @@ TEST(Witness, ChangesWithEveryWriteThatIsSeen) {
   EXPECT_NE(witness(missing(), kNowMs), witness(deleted, kNowMs)) << "made and deleted in between";
 }
 
-TEST(Witness, ChangesWhereAValueExpires) {
+TEST(Witness, ChangesIfAValueExpires) {
   const State state = live("v", kExpiresMs);
   EXPECT_NE(witness(state, kNowMs), witness(state, kExpiresMs));
   EXPECT_EQ(witness(expired("v"), kNowMs), witness(expired("v"), kNowMs + 1));

@@ -13,7 +13,7 @@ namespace {
 constexpr GeoPoint kPalermo{13.361389, 38.115556};
 constexpr GeoPoint kCatania{15.087269, 37.502669};
 
-// Scores, points, texts and distances are what redis-server 7.0.15 answers.
+// The expected scores, coordinates, geohashes and distances come from Redis 7.0.15.
 
 TEST(GeoHash, GivesRedisScores) {
   EXPECT_EQ(geo_score(kPalermo), 3479099956230698);
@@ -29,14 +29,14 @@ TEST(GeoHash, ReadsScoresBack) {
   EXPECT_DOUBLE_EQ(geo_point(13510798882111488).longitude, 180);
 }
 
-TEST(GeoHash, ReadsScoresThatNoPlaceHasAsRedisDoes) {
+TEST(GeoHash, DecodesInvalidScoresAsRedisDoes) {
   EXPECT_DOUBLE_EQ(geo_point(-1).longitude, 180);
   EXPECT_DOUBLE_EQ(geo_point(-1).latitude, 85.05112878);
   EXPECT_DOUBLE_EQ(geo_point(std::numeric_limits<double>::infinity()).latitude,
                    -85.05112751263942528);
 }
 
-TEST(GeoHash, WritesTexts) {
+TEST(GeoHash, FormatsGeohashStrings) {
   EXPECT_EQ(geo_text(geo_score(kPalermo)), "sqc8b49rny0");
   EXPECT_EQ(geo_text(0), "00bh0hbj200");
 }
@@ -53,7 +53,7 @@ class Places {
     held_.push_back({name, score_bytes(geo_score(point))});
   }
 
-  /// "a b", in the search's order.
+  /// Returns the matching names in result order, such as "a b".
   std::string find(const GeoSearch& search) const {
     std::vector<Element> members;
     members.reserve(held_.size());
@@ -96,7 +96,7 @@ TEST(GeoSearch, LooksAroundThePole) {
   Places places;
   places.add("one side", {0, 85});
   places.add("other side", {90, 85});
-  // As in Redis: that near to a pole the cells around the centre don't hold the whole circle.
+  // As in Redis, the cells searched this close to a pole do not cover the whole circle.
   EXPECT_EQ(places.find(circle({45, 85}, 600)), "one side");
   GeoSearch box;
   box.center = {0, 85};
@@ -118,7 +118,7 @@ TEST(GeoSearch, GivesNoMoreThanItsCount) {
   EXPECT_EQ(places.find(search), "c b");
 }
 
-TEST(GeoSearch, TravelsAsBytes) {
+TEST(GeoSearch, RoundTrips) {
   GeoSearch search = circle(kPalermo, 7);
   search.member = "m";
   search.count = 3;

@@ -48,7 +48,7 @@ TEST(HyperLogLog, ReadsBothEncodings) {
   }
 }
 
-TEST(HyperLogLog, StaysDenseWhereAPartWas) {
+TEST(HyperLogLog, StaysDenseIfAnInputWasDense) {
   HyperLogLog log = read(of(0, 5000).payload());
   EXPECT_TRUE(HyperLogLog::is_dense_payload(log.payload()));
 }
@@ -64,7 +64,7 @@ TEST(HyperLogLog, RefusesCorruptedPayloads) {
   EXPECT_EQ(count_of_hyperloglog(good + "x"), kCorrupted);
 }
 
-// --- as versions of a key ---
+// The remaining tests cover HyperLogLogs stored in replicated keys.
 
 Outcome add(Copy& copy, std::vector<std::string_view> elements, uint64_t now_ms = kNowMs) {
   return copy.write(kTypeHyperLogLog, What::kAddHashed, std::move(elements), 0, now_ms);
@@ -108,7 +108,7 @@ TEST(HyperLogLogs, AreShownAsStrings) {
   EXPECT_EQ(add(copy, {"y"}).integer, kCorrupted);
 }
 
-TEST(HyperLogLogs, GoOnWithPayloadsThatWereSet) {
+TEST(HyperLogLogs, AcceptPayloadsWrittenBySet) {
   Copy copy(1);
   const std::string payload = of(0, 10).payload();
   Operation set;

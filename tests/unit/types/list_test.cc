@@ -13,7 +13,7 @@ namespace {
 
 constexpr auto kFirst = static_cast<uint64_t>(ListEnd::kFirst);
 constexpr auto kLast = static_cast<uint64_t>(ListEnd::kLast);
-/// Of a kInsertAt: before or after the pivot.
+/// These select whether `kInsertAt` inserts before or after the pivot.
 constexpr uint64_t kBefore = 0;
 constexpr uint64_t kAfter = 1;
 
@@ -40,7 +40,7 @@ class ListCopy : public Copy {
     return ask(What::kInsertAt, {pivot, element}, 0, (chance_ >> 32U) << 1U | side);
   }
 
-  /// "a b c"
+  /// Returns the elements in list order, such as "a b c".
   std::string in_order(uint64_t now_ms = kNowMs) const {
     std::string text;
     for (const Element& element : Elements(state, kTypeList, now_ms).all()) {
@@ -73,7 +73,7 @@ TEST(List, PushesStandInTheirOrderAtBothEnds) {
   EXPECT_EQ(a.in_order(), "c a");
 }
 
-TEST(List, BothSidesOfACutKeepTheirPushesByTime) {
+TEST(List, PartitionedPushesMergeInTimeOrder) {
   ListCopy a(1);
   ListCopy b(2);
   a.rpush({"x"});
@@ -88,7 +88,7 @@ TEST(List, BothSidesOfACutKeepTheirPushesByTime) {
   EXPECT_EQ(b.in_order(), a.in_order());
 }
 
-TEST(List, WhatWasPoppedStaysAwayFromTheOtherSide) {
+TEST(List, PoppedElementsStayRemovedAfterAMerge) {
   ListCopy a(1);
   ListCopy b(2);
   a.rpush({"x", "y"});
@@ -116,7 +116,7 @@ TEST(List, AnElementThatIsSetKeepsItsPlace) {
   EXPECT_FALSE(a.ask(What::kSetAt, {"x"}, -6).applied);
 }
 
-TEST(List, OneElementThatTwoSetAtOnceIsOne) {
+TEST(List, ConcurrentSetsLeaveOneElement) {
   ListCopy a(1);
   ListCopy b(2);
   a.rpush({"a", "b"});
@@ -138,7 +138,7 @@ TEST(List, AnElementIsInsertedBesideItsPivot) {
   EXPECT_EQ(a.in_order(), "0 a a+ b c d");
 }
 
-/// Whoever splits one place again and again gets longer and longer ones, until all begin anew.
+/// Repeated inserts at one point lengthen the position keys until the list is renumbered.
 TEST(List, ThereIsAlwaysRoomBetweenTwo) {
   for (const uint64_t side : {kBefore, kAfter}) {
     ListCopy a(1);
@@ -171,7 +171,7 @@ TEST(List, ThereIsAlwaysRoomBetweenTwo) {
   EXPECT_EQ(a.in_order(), expected);
 }
 
-TEST(List, PlacesLieBetweenTheirNeighbours) {
+TEST(List, PositionsLieBetweenTheirNeighbours) {
   const std::string_view places[] = {std::string_view("\x01", 1),
                                      std::string_view("\x01\x01", 2),
                                      std::string_view("\x01\x02", 2),
@@ -222,7 +222,7 @@ TEST(List, RequestsOfOneBatchBuildOnEachOther) {
   EXPECT_EQ(a.in_order(), "W x y z a b c D");
 }
 
-TEST(List, EqualElementsGoFromTheEndThatIsNamed) {
+TEST(List, RemovalStartsAtTheGivenEnd) {
   ListCopy a(1);
   a.rpush({"x", "1", "x", "2", "x"});
   EXPECT_EQ(a.ask(What::kRemoveEqual, {"x"}, -1).integer, 1);
@@ -243,7 +243,7 @@ TEST(List, TrimmingLeavesAPartOrNothing) {
   EXPECT_FALSE(collection_of(a.state, kNowMs).has_value());
 }
 
-TEST(List, OneThatWasEmptiedLosesItsEnd) {
+TEST(List, AnEmptiedListLosesItsTtl) {
   ListCopy a(1);
   a.rpush({"a"});
   a.simple(Modification::kExpire, kNowMs + 100);
@@ -252,7 +252,7 @@ TEST(List, OneThatWasEmptiedLosesItsEnd) {
   EXPECT_EQ(a.in_order(kNowMs + 1000), "b");
 }
 
-TEST(List, PushesForListsThatExistMakeNone) {
+TEST(List, PushxDoesNotCreateAList) {
   ListCopy a(1);
   EXPECT_EQ(a.ask(What::kPush, {"a"}, 0, push_flag::kIfListExists).integer, 0);
   a.rpush({"a"});
@@ -275,8 +275,8 @@ TEST(List, AStoredElementWithADeadlineKeepsItsPlaceAndCanBePopped) {
   EXPECT_EQ(a.in_order(), "z");
 }
 
-// Both sides of a cut set the first element, and the older one shows no more.
-TEST(List, WhatWasOverwrittenElsewhereDoesNotReturn) {
+// Both sides of a network partition set the first element. The older write must stay hidden.
+TEST(List, OverwrittenElementsDoNotReturn) {
   ListCopy a(1);
   a.rpush({"old", "next"});
   ListCopy b(2);
@@ -289,7 +289,7 @@ TEST(List, WhatWasOverwrittenElsewhereDoesNotReturn) {
   EXPECT_EQ(a.in_order(), "next");
 }
 
-TEST(List, WhatIsTooLongIsRefusedAndCanBeMadeShorter) {
+TEST(List, AnOversizedListCanOnlyShrink) {
   ListCopy a(1);
   const std::vector<std::string_view> elements(10, "x");
   a.beside = {.count = kElementsMax - elements.size(), .type = kTypeList};

@@ -50,7 +50,7 @@ TEST(Set, IfAbsentAndIfPresent) {
   }
 }
 
-TEST(Set, ReturnsTheOldValueAlsoWhereItIsRefused) {
+TEST(Set, ReturnsTheOldValueAlsoIfItIsRefused) {
   const unsigned refused = op_flag::kIfAbsent | op_flag::kReturnOld;
   Mutation result = run(with_flags(modification(Modification::kSet, "new"), refused), live("old"));
   EXPECT_EQ(result.effect, Effect::kNothing);
@@ -152,7 +152,7 @@ TEST(SetRange, PatchesAndPads) {
   EXPECT_EQ(run(modification(Modification::kSetRange, "0", 1), siblings()).value.bytes(), "90");
 }
 
-TEST(SetRange, OfNothingWritesNothing) {
+TEST(SetRange, AnEmptyValueWritesNothing) {
   Mutation result = run(modification(Modification::kSetRange, "", 10), live("hello"));
   EXPECT_EQ(result.effect, Effect::kNothing);
   EXPECT_EQ(result.outcome.integer, 5);
@@ -176,7 +176,7 @@ TEST(SetRange, RefusesBadOffsets) {
 
 struct ExpireCase {
   unsigned flags;
-  uint64_t before_ms;  // 0: none
+  uint64_t before_ms;  // The previous expiry time, or 0 for none.
   uint64_t wanted_ms;
   bool applied;
 };
@@ -214,7 +214,7 @@ TEST(Expire, HonoursItsConditions) {
   }
 }
 
-TEST(Expire, InThePastDeletesWhereItsConditionHolds) {
+TEST(Expire, InThePastDeletesIfItsConditionHolds) {
   Operation past = modification(Modification::kExpire);
   past.expire_at_ms = 1;
   EXPECT_EQ(run(past, live("v")).effect, Effect::kDelete);
@@ -262,7 +262,7 @@ auto fields_of(const Operation& operation) {
                     operation.value.bytes(), operation.expire_at_ms, operation.integer);
 }
 
-/// Packs what it is given anew, and tells which alternative that was.
+/// A visitor that packs a change again and returns its variant index.
 struct Repacking {
   Operation* into;
 
@@ -273,8 +273,8 @@ struct Repacking {
   }
 };
 
-// Nodes of other versions read these fields: where each part lies must not change.
-TEST(StringChange, LiesInTheFieldsThatTravelAndComesOutAsItWentIn) {
+// Nodes of other versions read these fields, so their layout must not change.
+TEST(StringChange, HasAStableWireLayout) {
   using namespace string_change;
   using What = Modification;
   const auto check = [](const StringChange& change, What what, unsigned flags,
@@ -316,7 +316,7 @@ TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
   EXPECT_EQ(operation.flags, op_flag::kWantEffects | op_flag::kReturnOld);
 }
 
-TEST(StringChange, OtherRequestsAreNone) {
+TEST(StringChange, OtherRequestsAreNotStringChanges) {
   for (const Modification what : {Modification::kNone, Modification::kProcedure,
                                   Modification::kElements, Modification::kCarry}) {
     Operation operation;

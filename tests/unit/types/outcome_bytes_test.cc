@@ -52,7 +52,7 @@ TEST(OutcomeBytes, MalformedInputIsRejected) {
     EXPECT_FALSE(decode_outcome(bytes.substr(0, size), &decoded)) << size;
   }
   EXPECT_FALSE(decode_outcome(bytes + "x", &decoded));
-  bytes[2] = '\xff';  // the code
+  bytes[2] = '\xff';  // Corrupt the outcome code.
   EXPECT_FALSE(decode_outcome(bytes, &decoded));
 }
 

@@ -133,7 +133,7 @@ class RandomRequests {
     }
   }
 
-  /// Beside the others: what queues do, and reads that a transaction may have.
+  /// Returns a random request, including queue operations and reads used in transactions.
   std::string action(const Collection& all) {
     if (below(8) == 0) {
       return bytes_of(type_, type_ == kTypeList && below(2) == 0 ? What::kListEnd : What::kCount,

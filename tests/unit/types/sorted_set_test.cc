@@ -40,7 +40,7 @@ class SortedSetCopy : public Copy {
     return run(operation, kNowMs, sight);
   }
 
-  /// "a b", in the range's order.
+  /// Returns the members of `range` in order, such as "a b".
   std::string in(const SortedRange& range) const {
     std::string text;
     for (const Element& member : members_in(range, sorted_members(state, kNowMs))) {
@@ -66,7 +66,7 @@ SortedRange by_score(double low, double high) {
   return range;
 }
 
-TEST(SortedSet, GoesByScoreAndThenByName) {
+TEST(SortedSet, OrdersByScoreThenName) {
   SortedSetCopy a(1);
   EXPECT_EQ(a.add({{2, "b"}, {2, "a"}, {-1, "z"}, {kInfinity, "c"}, {-kInfinity, "y"}}).integer, 5);
   EXPECT_EQ(a.in(by_rank(0, -1)), "y z a b c");
@@ -111,7 +111,7 @@ TEST(SortedSet, RangesByNameSurviveTheWire) {
   }
 }
 
-TEST(SortedSet, BothSidesOfACutKeepWhatTheyAdded) {
+TEST(SortedSet, AddsSurviveANetworkPartition) {
   SortedSetCopy a(1);
   SortedSetCopy b(2);
   a.add({{1, "x"}, {2, "y"}});
@@ -139,7 +139,7 @@ TEST(SortedSet, OptionsLookAtEachMemberInTurn) {
   EXPECT_EQ(a.in(by_score(4, 4)), "c");
 }
 
-TEST(SortedSet, WhatChangesNothingWritesNothing) {
+TEST(SortedSet, NoOpsWriteNothing) {
   SortedSetCopy a(1);
   a.add({{1, "a"}});
   EXPECT_FALSE(a.add({{1, "a"}}).applied);
@@ -149,7 +149,7 @@ TEST(SortedSet, WhatChangesNothingWritesNothing) {
   EXPECT_EQ(score_of(same.value.bytes()), 1);
 }
 
-TEST(SortedSet, WhatIsAddedInACutStaysAlsoWhereItWasThereBefore) {
+TEST(SortedSet, ReAddsSurviveANetworkPartition) {
   SortedSetCopy a(1);
   SortedSetCopy b(2);
   a.add({{1, "a"}});
@@ -160,7 +160,7 @@ TEST(SortedSet, WhatIsAddedInACutStaysAlsoWhereItWasThereBefore) {
   EXPECT_EQ(a.in(by_rank(0, -1)), "a");
 }
 
-TEST(SortedSet, WhatIsTooLargeCanBeMadeSmaller) {
+TEST(SortedSet, AnOversizedSetCanShrink) {
   SortedSetCopy a(1);
   a.add({{1, "a"}, {2, std::string(100, 'b')}});
   const MutationLimits limits{.value_bytes_max = 50};
@@ -175,7 +175,7 @@ TEST(SortedSet, WhatIsTooLargeCanBeMadeSmaller) {
   EXPECT_EQ(run_write(request, &a.state, kNowMs, limits).code, OutcomeCode::kTooLong);
 }
 
-TEST(SortedSet, NoScoresButNumbersAreTaken) {
+TEST(SortedSet, ScoresMustBeNumbers) {
   SortedSetCopy a(1);
   ElementRequest request;
   request.type = kTypeSortedSet;
@@ -188,7 +188,7 @@ TEST(SortedSet, NoScoresButNumbersAreTaken) {
   }
 }
 
-TEST(SortedSet, NoScoreIsNotANumber) {
+TEST(SortedSet, ScoresNeverBecomeNan) {
   SortedSetCopy a(1);
   a.add({{kInfinity, "a"}});
   EXPECT_EQ(a.add({{-kInfinity, "a"}}, score_flag::kIncrement).code, OutcomeCode::kNanOrInfinity);

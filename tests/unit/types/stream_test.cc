@@ -24,7 +24,7 @@ class StreamCopy : public Copy {
     return run(operation, now_ms);
   }
 
-  /// The new entry's id, or the flaw's number.
+  /// Adds an entry and returns its id, or the error number on failure.
   std::string add(const StreamId& id, uint64_t flags = 0, uint64_t now_ms = kNowMs,
                   const StreamTrim& trim = {}) {
     ItemWriter fields;
@@ -47,7 +47,7 @@ class StreamCopy : public Copy {
   Stream stream(uint64_t now_ms = kNowMs) const {
     return read_stream(state, now_ms, StreamReader::Parts::kAll);
   }
-  /// "1-1 2-1"
+  /// Returns the entry ids, such as "1-1 2-1".
   std::string ids(uint64_t now_ms = kNowMs) const {
     std::string text;
     for (const StreamEntry& entry : stream(now_ms).entries) {
@@ -69,7 +69,7 @@ TEST(Stream, IdsHaveNeighbours) {
   EXPECT_EQ(id_before({0, 0}), std::nullopt);
 }
 
-TEST(Stream, IdsGoByTheTimeAndNeverBack) {
+TEST(Stream, IdsFollowTheClockMonotonically) {
   StreamCopy a(1);
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), text_of({kNowMs, 0}));
   EXPECT_EQ(a.add({}, stream_flag::kAnyId, kNowMs - 5), text_of({kNowMs, 1}));
@@ -82,7 +82,7 @@ TEST(Stream, IdsGoByTheTimeAndNeverBack) {
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), flaw(StreamFlaw::kNoIdLeft));
 }
 
-TEST(Stream, AnEmptyOneIsThere) {
+TEST(Stream, AnEmptyStreamExists) {
   StreamCopy a(1);
   a.add({1, 1});
   const StreamId first{1, 1};
@@ -93,7 +93,7 @@ TEST(Stream, AnEmptyOneIsThere) {
   EXPECT_EQ(a.stream().figures.max_deleted_id, first);
 }
 
-TEST(Stream, ANewLifeBeginsItsIdsAnew) {
+TEST(Stream, ARecreatedStreamRestartsItsIds) {
   StreamCopy a(1);
   a.add({kNowMs, 9});
   a.simple(Modification::kExpire, kNowMs + 100);
@@ -109,7 +109,7 @@ TEST(Stream, IsTrimmedByNumberAndById) {
   StreamTrim trim;
   trim.by = StreamTrim::By::kLength;
   trim.length = 40;
-  trim.is_about = true;  // hundreds go together
+  trim.is_about = true;  // Approximate trimming removes entries in blocks of 100.
   EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 200);
   trim.is_about = false;
   EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 10);
@@ -124,8 +124,8 @@ TEST(Stream, IsTrimmedByNumberAndById) {
   EXPECT_EQ(a.stream().figures.last_id, (StreamId{252, 0}));
 }
 
-/// Such entries come of writes whose outcome is unknown.
-TEST(Stream, EntriesOfTwoPlacesStandInOrderAndNoIdTwice) {
+/// Conflicting entries can result from writes whose outcome is unknown.
+TEST(Stream, MergedEntriesAreOrderedAndUnique) {
   StreamCopy a(1);
   a.add({1, 1});
   StreamCopy b(2);
@@ -157,7 +157,7 @@ TEST(StreamGroup, HandsAnEntryToOneConsumer) {
   EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::bytes_of(first)}).integer, 0);
 }
 
-TEST(StreamGroup, WhatComesLateOfADestroyedOneIsNotInTheNext) {
+TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {
   StreamCopy a(1);
   a.create_group();
   a.add({1, 1});
@@ -166,7 +166,8 @@ TEST(StreamGroup, WhatComesLateOfADestroyedOneIsNotInTheNext) {
   b.read_group("x");
   a.ask(What::kDestroyGroup, {"key", "group"});
   exchange(a, b);
-  EXPECT_EQ(a.ask(What::kDestroyGroup, {"key", "group"}).integer, 1);  // the read wrote it again
+  // The read recreated the group.
+  EXPECT_EQ(a.ask(What::kDestroyGroup, {"key", "group"}).integer, 1);
   a.create_group();
   const Stream stream = a.stream();
   const StreamGroup* group = stream.find_group("group");

@@ -13,7 +13,8 @@ class WaitQueueTest : public ::testing::Test {
  protected:
   static WaitQueue::Waiter client(uint64_t since) { return {since, since % 3 + 1, 100 + since}; }
 
-  /// The key holds so many elements. Who is woken, by when they came.
+  /// Reports that the key has `elements` elements. Returns the arrival numbers of the woken
+  /// clients.
   std::vector<uint64_t> wake(size_t elements, WaitQueue& queue) {
     std::vector<Stamp> living;
     for (Stamp stamp = 1; stamp <= elements; ++stamp) {
@@ -34,7 +35,7 @@ class WaitQueueTest : public ::testing::Test {
   uint64_t now_us_ = 10 * kSecondUs;
 };
 
-TEST_F(WaitQueueTest, WakesAsManyAsThereAreElementsWhoCameFirstFirst) {
+TEST_F(WaitQueueTest, WakesOneClientPerElementInArrivalOrder) {
   EXPECT_TRUE(hear(5));
   EXPECT_TRUE(hear(3));
   EXPECT_TRUE(hear(4));
@@ -44,7 +45,7 @@ TEST_F(WaitQueueTest, WakesAsManyAsThereAreElementsWhoCameFirstFirst) {
   EXPECT_EQ(wake(3), Woken{5});
 }
 
-TEST_F(WaitQueueTest, TheNextOneComesWhenOneWasServed) {
+TEST_F(WaitQueueTest, ServingAClientWakesTheNext) {
   for (const uint64_t since : {1, 2, 3}) {
     EXPECT_TRUE(hear(since));
   }
@@ -56,7 +57,7 @@ TEST_F(WaitQueueTest, TheNextOneComesWhenOneWasServed) {
   EXPECT_FALSE(queue_.end(client(3))) << "who leaves unwoken leaves nothing behind";
 }
 
-TEST_F(WaitQueueTest, WhoFindsNothingKeepsItsPlace) {
+TEST_F(WaitQueueTest, AnUnservedClientKeepsItsPosition) {
   EXPECT_TRUE(hear(1));
   EXPECT_TRUE(hear(2));
   EXPECT_EQ(wake(1), Woken{1});
@@ -65,7 +66,7 @@ TEST_F(WaitQueueTest, WhoFindsNothingKeepsItsPlace) {
   EXPECT_EQ(wake(1), Woken{1});
 }
 
-TEST_F(WaitQueueTest, NobodyIsWokenForWhatSomebodyDidNotFind) {
+TEST_F(WaitQueueTest, AMissingElementWakesNoOtherClient) {
   EXPECT_TRUE(hear(1));
   EXPECT_EQ(wake(1), Woken{1});
   EXPECT_FALSE(hear(1));
@@ -75,7 +76,7 @@ TEST_F(WaitQueueTest, NobodyIsWokenForWhatSomebodyDidNotFind) {
   EXPECT_EQ(wake(1), Woken{1});
 }
 
-TEST_F(WaitQueueTest, AKeyIsLookedAtAgainAfterAWhile) {
+TEST_F(WaitQueueTest, KeysAreRecheckedPeriodically) {
   EXPECT_TRUE(hear(1));
   EXPECT_EQ(wake(1), Woken{1});
   EXPECT_FALSE(hear(1));
@@ -86,7 +87,7 @@ TEST_F(WaitQueueTest, AKeyIsLookedAtAgainAfterAWhile) {
   EXPECT_EQ(wake(1), Woken{1});
 }
 
-TEST_F(WaitQueueTest, WhoWasWokenAndIsSilentIsPassedOver) {
+TEST_F(WaitQueueTest, AnUnresponsiveClientIsSkipped) {
   EXPECT_TRUE(hear(1));
   EXPECT_TRUE(hear(2));
   EXPECT_EQ(wake(1), Woken{1});
@@ -98,7 +99,7 @@ TEST_F(WaitQueueTest, WhoWasWokenAndIsSilentIsPassedOver) {
   EXPECT_EQ(wake(2), Woken{1});
 }
 
-TEST_F(WaitQueueTest, ReadersAreAllWokenForWhatIsNewToThem) {
+TEST_F(WaitQueueTest, NewEntriesWakeAllReaders) {
   WaitQueue readers(false);
   EXPECT_TRUE(readers.hear(client(1), 1, writes_, now_us_));
   EXPECT_TRUE(readers.hear(client(2), 2, writes_, now_us_));
@@ -108,12 +109,13 @@ TEST_F(WaitQueueTest, ReadersAreAllWokenForWhatIsNewToThem) {
   EXPECT_EQ(wake(3, readers), Woken{2});
 }
 
-TEST_F(WaitQueueTest, ClientsOfNodesThatAreGoneGoToo) {
+TEST_F(WaitQueueTest, ClientsOfLostNodesAreDropped) {
   for (const uint64_t since : {1, 2, 3, 4}) {
     EXPECT_TRUE(hear(since));
   }
   EXPECT_EQ(wake(1), Woken{1});
-  EXPECT_TRUE(queue_.drop_node(client(1).node)) << "who was woken is gone";  // the fourth, too
+  // This also drops the fourth client.
+  EXPECT_TRUE(queue_.drop_node(client(1).node)) << "who was woken is gone";
   EXPECT_EQ(queue_.size(), 2U);
   now_us_ += kSecondUs;
   EXPECT_TRUE(hear(2));

@@ -1,0 +1,103 @@
+# `./kindred test docs` builds the site into build/site. `mkdocs serve` previews it.
+site_name: Kindred
+site_dir: build/site
+use_directory_urls: false
+theme:
+  name: material
+  font: false
+hooks:
+  - conf/mkdocs_hooks.py
+markdown_extensions:
+  - toc:
+      permalink: true
+  # The theme loads Mermaid from unpkg.com when a reader opens a page with a diagram.
+  - pymdownx.superfences:
+      custom_fences:
+        - name: mermaid
+          class: mermaid
+          format: !!python/name:pymdownx.superfences.fence_code_format
+nav:
+  - Home: index.md
+  - Tutorial:
+      - Your first cluster: tutorial.md
+  - How-to guides:
+      - Connecting clients: clients.md
+      - Running Redis applications: programs.md
+      - Migrating from and to Redis: moving.md
+      - Handling concurrent writes: versions.md
+      - Configuring keyspaces: keyspaces.md
+      - Sizing a cluster: sizing.md
+      - Running and monitoring a service: service.md
+      - Securing a cluster: security.md
+      - Using a proxy: proxies.md
+      - Operating a cluster: operations.md
+      - Backup and restore: backup.md
+      - Recovering from disk failures: disks.md
+      - Testing under faults: fault-testing.md
+  - Reference:
+      - Differences from Redis: differences.md
+      - Guarantees: guarantees.md
+      - Commands:
+          - All commands: commands.md
+          - commands/bitmaps.md
+          - commands/cluster.md
+          - commands/connections.md
+          - commands/hashes.md
+          - commands/hyperloglogs.md
+          - commands/keys.md
+          - commands/keyspaces.md
+          - commands/lists.md
+          - commands/messages.md
+          - commands/places.md
+          - commands/ring.md
+          - commands/scripts.md
+          - commands/server.md
+          - commands/sets.md
+          - commands/sorted-sets.md
+          - commands/streams.md
+          - commands/strings.md
+          - commands/transactions.md
+          - commands/versions.md
+      - Configuration: configuration.md
+      - Data types: types.md
+      - Scripts and functions: scripts.md
+      - Databases: databases.md
+      - Pub/Sub, events and client-side caching: events.md
+      - Introspection commands: lookups.md
+      - Storage engines and plugins: plugins.md
+      - Glossary: glossary.md
+  - Design:
+      - Architecture overview: design/overview.md
+      - Versions and causality: design/versions.md
+      - Quorum reads and writes: design/requests.md
+      - Partition leaders: design/leader.md
+      - Transactions: design/transactions.md
+      - Two-phase commit: design/two-phase-commit.md
+      - Script execution: design/scripts.md
+      - Collection types: design/types.md
+      - Large collections: design/large-collections.md
+      - Large values: design/large-values.md
+      - Blocking commands: design/waiting.md
+      - Notifications: design/news.md
+      - Databases: design/databases.md
+      - Keyspaces and resolvers: design/keyspaces.md
+      - Key colocation: design/together.md
+      - Cluster formation: design/founding.md
+      - Partition assignment: design/claim.md
+      - Ring changes: design/ring-changes.md
+      - Failure detection: design/gossip.md
+      - Hinted handoff: design/hints.md
+      - Anti-entropy: design/anti-entropy.md
+      - Tombstone reaping: design/reaping.md
+      - Threads and event loops: design/runtime.md
+      - Storage engines: design/engines.md
+      - Disk failures: design/disks.md
+      - Disk and wire formats: design/formats.md
+      - RDB support: design/rdb.md
+      - Performance: design/performance.md
+      - Build and test stages: design/build.md
+      - Dependencies: design/dependencies.md
+      - The simulator: design/simulator.md
+      - The bug bank: bug-bank.md
+      - Published failures of other stores: published-failures.md
+      - Regression cases: design/found-in-use.md
